@@ -52,13 +52,15 @@ type Segment struct {
 	Name string
 	Size int64
 
-	// Stored is optional: when the segment was put. A relay needs it only to extend the files that release 0536fc56 has stored.
+	// Stored is the time at which the segment was put. It is optional: a relay needs it only to extend the lifetimes
+	// of files that release 0536fc56 stored.
 	Stored time.Time
 }
 
-// A Gauge is a Store that knows how much more it can hold. A relay refuses a file that would not fit, and
-// by default lets files take half of the space that is free or theirs. It also takes such a Store for its own, and deletes
-// the segments of which it has no record, so a Store that a copy of the relay's State may use must not be a Gauge.
+// A Gauge is a Store that knows how much more it can hold. A relay refuses a file that would not fit, and by default
+// lets files take half of the space that is free or theirs. The relay also assumes that it is the only user of a
+// Gauge, and deletes the segments of which it has no record. A Store must therefore not be a Gauge if another relay
+// with a copy of the State may use it too.
 type Gauge interface {
 	// Free returns a number of bytes, and false if that is unknown. It must be quick.
 	Free() (bytes int64, known bool)

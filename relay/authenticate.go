@@ -28,8 +28,8 @@ type Credentials struct {
 	// has proven to hold. It is zero in a dialect without addresses, such as blind.
 	Address Address
 
-	// Weak says that the proof of Address is not bound to this relay, as in brep's handshake v1. Another relay at which
-	// the key's holder logs in may have passed it on, so do not admit the peer for its key alone.
+	// Weak says that the proof of Address is not bound to this relay, as in brep's handshake v1. The peer may be another
+	// relay that is passing on the proof of one of its own clients, so do not admit the peer because of its key alone.
 	Weak bool
 
 	// X25519Key is a key that a json client has proven to hold, or zero.

@@ -15,9 +15,12 @@ import (
 
 var errMeshInCluster = errors.New("relay: Server.Mesh cannot be used with Server.Cluster, because other relays keep one link per key")
 
-// Ready returns why the server rejects all connections, or nil: it lacks the [Server.State] that its other stores need or
-// the Policy.Push that [Server.Push] needs, or it has a Cluster and is not a member of it. The first use of a Server, which
-// may be this call, waits for one attempt to join. After that, the server joins again by itself whenever necessary.
+// Ready returns nil if the server accepts connections, and otherwise the reason why it rejects them all. There are
+// three reasons: its other stores need a [Server.State], and it has none; [Server.Push] needs Policy.Push, which is
+// not set; or it has a Cluster but is not a member.
+//
+// The first use of a Server, which may be this call, waits for one attempt to join the Cluster. After that, the
+// server joins again by itself whenever necessary.
 func (s *Server) Ready() error {
 	s.init()
 	_, err := s.clusterParts()

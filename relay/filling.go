@@ -13,13 +13,14 @@ import (
 
 const (
 	nearlyFull     = 0.8
-	nearlyFullLogs = 0.7 // their last eighth is only for small logs
+	nearlyFullLogs = 0.7 // lower, because the last eighth of the room is reserved for small logs
 
 	fillingInterval = time.Minute
 	fillingReminder = 24 * time.Hour
 )
 
-// filling implements host.Server.Filling. It leaves out what it cannot measure; other work reports such failures.
+// filling implements host.Server.Filling. It leaves out a resource that it fails to measure, because other tasks
+// report the store's failures.
 func (s *Server) filling(ctx context.Context) (resources []logs.Resource) {
 	if gauge, ok := inbox.As[inbox.Gauge](s.Inbox); ok {
 		if used, _ := gauge.Fill(0); used >= nearlyFull {
@@ -49,7 +50,7 @@ var fillingWarnings = map[logs.Resource]struct{ text, limit string }{
 	logs.OneChat:    {"a chat is nearly full; when it is full, it drops its oldest entries", "LogEntries,LogBytes"},
 }
 
-// watchFilling starts to warn of what is nearly full, once a day for each resource.
+// watchFilling starts a task that warns when a resource is nearly full, at most once a day for each resource.
 func (s *Server) watchFilling() {
 	warned := make(map[logs.Resource]time.Time)
 	s.tasks.Repeat(fillingInterval, func(time.Duration) {

@@ -36,7 +36,7 @@ func (c hostConn) ClaimRole() error { return c.server.backend.claims.claimRole(c
 
 func (c hostConn) PingBeforeMatches(ping func()) {
 	m := c.port().member()
-	if m.Ping != nil { // others may be reading it
+	if m.Ping != nil { // do not write it again, since other goroutines may be reading it
 		return
 	}
 	m.Ping = func(f *sendq.Flusher) {

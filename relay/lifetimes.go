@@ -12,25 +12,29 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/mirror"
 )
 
-// This file chooses the default lifetimes, and extends what earlier releases have stored (spec inbox.md, "Lifetimes").
+// This file chooses the default lifetimes, and extends the lifetimes of the data that earlier releases stored (spec
+// inbox.md, "Lifetimes").
 
 const (
-	// extendFirst is how far ahead entries are extended before anybody is admitted. The others follow within that time.
+	// Entries that expire within extendFirst are extended before any client is admitted. The other entries are
+	// extended in the background, within that time.
 	extendFirst = time.Hour
 
-	// extendInterval is well below the lifetime of what the earlier nodes of a cluster still write.
+	// extendInterval is the time between passes. It is well below the lifetime of the entries that older nodes of a
+	// cluster still write.
 	extendInterval = 24 * time.Hour
 )
 
-// An extension holds what the server needs to extend its Inbox.
+// An extension holds what the server needs to extend the lifetimes of its stored data.
 type extension struct {
-	letters, logs, files bool // they have the lasting default
+	letters, logs, files bool // which kinds of data have the default lifetime of expiry.Lasting
 
 	mu   sync.Mutex // held during a pass
 	next time.Time  // when the next pass is due
 }
 
-// chooseLifetimes completes s.limits for the server's stores. An inbox that does not say otherwise may be durable.
+// chooseLifetimes completes s.limits for the server's stores. An inbox that does not say whether it is durable is
+// assumed to be durable.
 func (s *Server) chooseLifetimes() {
 	isDurable := inbox.IsDurable(s.Inbox, true)
 	s.host.SealedTTL = max(s.Limits.Dialects["brep"].InboxTTL, 0)
@@ -48,7 +52,7 @@ func (s *Server) chooseLifetimes() {
 	}
 }
 
-// extend extends the entries that expire within a time.
+// extend extends the lifetimes of the entries that would expire within the given duration.
 func (s *Server) extend(ctx context.Context, within time.Duration) error {
 	store, ok := inbox.As[expiry.Extender](s.Inbox)
 	if !ok || !s.lasting.letters && !s.lasting.logs {
@@ -57,8 +61,9 @@ func (s *Server) extend(ctx context.Context, within time.Duration) error {
 	return store.Extend(ctx, s.lasting.letters, s.lasting.logs, time.Now().Add(within))
 }
 
-// extendWhatIsDue is loaded like a table, so that no session misses an entry whose former time has passed. If the database's
-// disk is full, the relay has to start all the same, since only its users can make room.
+// extendWhatIsDue extends the entries that are about to expire. It runs while the tables are loaded, before any
+// session starts, so that no session misses an entry whose old expiry has passed. If the database's disk is full, the
+// relay has to start anyway, since only its users can make room.
 func (s *Server) extendWhatIsDue(ctx context.Context, _ mirror.Reader) error {
 	if err := s.extend(ctx, extendFirst); !errors.Is(err, inbox.ErrStorageFull) {
 		return err
@@ -66,7 +71,8 @@ func (s *Server) extendWhatIsDue(ctx context.Context, _ mirror.Reader) error {
 	return nil
 }
 
-// startExtending does not wait for the first connection, as other periodic work does. Entries would expire meanwhile.
+// startExtending starts the passes that extend lifetimes. Unlike other periodic work, they do not wait for the first
+// connection, because entries would expire meanwhile.
 func (s *Server) startExtending() {
 	if s.mistake != nil {
 		return
@@ -81,14 +87,14 @@ func (s *Server) startExtending() {
 	}
 }
 
-// purge removes what has expired, but only after it has extended all that is to last.
+// purge removes expired entries, but only once the lifetimes of all lasting entries have been extended.
 func (s *Server) purge() {
 	if s.extendAll() {
 		s.router.Purge()
 	}
 }
 
-// extendAll makes a pass over the Inbox if that is due, and reports whether the last one was complete.
+// extendAll makes a pass over the Inbox if a pass is due, and reports whether the latest pass was complete.
 func (s *Server) extendAll() bool {
 	s.lasting.mu.Lock()
 	defer s.lasting.mu.Unlock()

@@ -184,8 +184,8 @@ type DialectLimits struct {
 	SenderTotal    int   // entries from one sender to all recipients
 	DropOldest     bool  // a full inbox evicts its oldest entry instead of refusing the new one
 
-	// InboxTTL is the lifetime of an entry, and is unlimited by default. Unless Limits.Dialects sets that of brep, a durable
-	// Inbox keeps sealed letters for 100 years.
+	// InboxTTL is the lifetime of an entry, and is unlimited by default. A durable Inbox keeps sealed letters for 100
+	// years, unless Limits.Dialects sets an InboxTTL for brep.
 	InboxTTL time.Duration
 
 	// InboxSenderBytes limits the bytes from one sender to one recipient; see

@@ -24,9 +24,9 @@ const (
 	RealmLog     Realm = 6 // the logs and rosters of groups; names are the 32-byte ids of docs/spec/logs.md
 	RealmFile    Realm = 7 // stored files, only in calls of the Policy; names are the 16-byte ids of docs/spec/files.md
 
-	// The inboxes of these realms belong to the pool of the key that is their name; see docs/spec/pools.md.
-	RealmDead     Realm = poolstore.RealmDead     // 8: its dead jobs
-	RealmFinished Realm = poolstore.RealmFinished // 9: what it remembers of finished jobs
+	// In these realms, an inbox is named by a key, and belongs to that key's pool; see docs/spec/pools.md.
+	RealmDead     Realm = poolstore.RealmDead     // 8: the pool's dead jobs
+	RealmFinished Realm = poolstore.RealmFinished // 9: the pool's record of finished jobs
 )
 
 // A Message is a message in a dialect's wire format, with its routing metadata. Its fields are

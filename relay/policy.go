@@ -48,10 +48,11 @@ type Policy struct {
 	// Match is called when a session looks for an opponent. JoinInfo.Group is the game.
 	Match func(context.Context, JoinInfo) error
 
-	// Push is called before each Web Push notification. Its recipient has no connection about which the other
-	// functions or [Server.Authenticate] could be asked, so refuse here whoever could no longer log in. Bans need
-	// no such check. CodeDenied and CodeNotAuthenticated withhold the push. After any other error, Push is
-	// called again later, up to three times. A server with Server.Push and Authenticate refuses to serve without it.
+	// Push is called before each Web Push notification. The recipient of a push has no connection, so neither the
+	// other functions nor [Server.Authenticate] are asked about it. Push should therefore refuse any recipient that
+	// would no longer be allowed to log in. It need not check for bans. CodeDenied and CodeNotAuthenticated withhold
+	// the push. After any other error, Push is called again later, up to three times. A server with Server.Push and
+	// Authenticate refuses to serve unless this function is set.
 	Push func(context.Context, PushInfo) error
 }
 

@@ -7,24 +7,25 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/pool"
 )
 
-// poolSweepInterval is the time between searches for the counts of jobs that have expired.
+// poolSweepInterval is the time between sweeps, which remove the counts of attempts that expired jobs have left behind.
 const poolSweepInterval = time.Hour
 
-// PoolStats describes the pools that have had workers at a server since it started, all together (docs/spec/pools.md). In a
-// cluster, each such node counts all jobs that wait, but only its own workers and what they have done.
+// PoolStats sums up all pools that have had workers at a server since it started (docs/spec/pools.md). In a cluster, each
+// node that has had workers of a pool counts all of the pool's waiting jobs, but only its own workers and their work.
 type PoolStats struct {
 	Workers   int
-	Waiting   int           // jobs that are due, and all those of the last 256 pools that have lost their workers
+	Waiting   int           // due jobs, plus all jobs of the last 256 pools that have lost their workers
 	Postponed int           // jobs that are not due yet
-	Running   int           // jobs that workers have
-	Oldest    time.Duration // for how long a worker has had its job, at most
+	Running   int           // jobs that are held by workers
+	Oldest    time.Duration // the longest time for which a worker has held a running job
 
-	// These count since the start.
-	Failed uint64 // attempts
+	// These are totals since the server started.
+	Failed uint64 // failed attempts
 	Buried uint64 // jobs that became dead
 }
 
-// PoolStats returns a snapshot. It asks the store about pools without workers. If that fails, only Waiting is incomplete.
+// PoolStats returns a snapshot. It asks the store about pools without workers. If the store fails, PoolStats returns
+// the error together with a snapshot in which only Waiting is incomplete.
 func (s *Server) PoolStats(ctx context.Context) (PoolStats, error) {
 	s.init()
 	stats, err := s.host.Pools.Stats(ctx)

@@ -9,7 +9,8 @@ import (
 // RecipientPermissions lists those to whom a peer may send direct messages and channel frames. Empty lists allow nobody,
 // not even the peer's own address. They do not restrict what the peer receives, or whose presence it watches.
 //
-// A roster that the peer stores may add only these keys and the peer's own to a group, unless another listed key has signed it.
+// A roster that the peer stores may add only the listed keys and the peer's own key to a group. This limit does not
+// apply to a roster that another listed key has signed.
 //
 // The relay cannot tell a sealed answer from a command, so list everybody whom the peer must answer, or from whom it
 // accepts channels or large files.

@@ -13,9 +13,9 @@ import (
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
-// Serve accepts connections from l and serves them with the dialect d. It retries temporary
-// errors of Accept. It always closes l and returns an error: [ErrServerClosed] after Drain,
-// Shutdown or Close, one that asks for a missing field (see [Server.Ready]), and otherwise the listener's.
+// Serve accepts connections from l and serves them with the dialect d. It retries temporary errors of Accept. It
+// always closes l and returns an error: [ErrServerClosed] after Drain, Shutdown or Close; an error that names a
+// missing field of the Server (see [Server.Ready]); and otherwise the listener's error.
 func (s *Server) Serve(l transport.Listener, d Dialect) error {
 	if err := s.begin(); err != nil {
 		_ = l.Close()

@@ -42,9 +42,9 @@ type Server struct {
 	// server does not close it.
 	Inbox inbox.Store
 
-	// State stores bans, cards, records, guests, push subscriptions and the retained values of topics. If nil,
-	// a bounded in-memory store is used. If the Inbox or the Files are durable and would outlast that, the server
-	// refuses to serve; see [Server.Ready].
+	// State stores bans, cards, records, guests, push subscriptions and the retained values of topics. If nil, a
+	// bounded in-memory store is used. If the Inbox or the Files are durable, State is required, because their data
+	// would outlast an in-memory State. Without it, the server refuses to serve; see [Server.Ready].
 	State State
 
 	// Files holds the contents of stored files (docs/spec/files.md), whose records are in the State. If nil,
@@ -89,8 +89,8 @@ type Server struct {
 	// WakeForEntries has Wake called for the absent members of a group too, when one of its logs has a new entry.
 	WakeForEntries bool
 
-	// Push, if not nil, lets the clients of brep subscribe to Web Push notifications. It needs an Inbox, and with
-	// Authenticate also Policy.Push. All nodes of a Cluster need the same. See package webpush.
+	// Push, if not nil, lets the clients of brep subscribe to Web Push notifications. It needs an Inbox. If Authenticate
+	// is set, it also needs Policy.Push. All nodes of a Cluster need the same Push configuration. See package webpush.
 	Push Pusher
 
 	// Trace, if not nil, receives connection and load events.
@@ -158,7 +158,8 @@ type Server struct {
 	serverHandle // leads to host
 }
 
-// init builds the parts. It starts nothing, except that it joins the Cluster and extends what earlier releases have stored.
+// init builds the parts. It starts nothing, except that it joins the Cluster and extends the lifetimes of the data
+// that earlier releases stored.
 func (s *Server) init() { s.initOnce.Do(s.build) }
 
 func (s *Server) build() {
@@ -227,18 +228,18 @@ func (s *Server) build() {
 var errNoState = errors.New("relay: Server.Inbox or Server.Files is durable, but a restart would lose bans, cards and records; " +
 	"set Server.State too, for example to the State of the disk.DB")
 
-// checkMissingState is for a server that was given no State.
+// checkMissingState is called for a server without a State. If the other stores are durable, the server refuses to serve.
 func (s *Server) checkMissingState() {
 	switch {
 	case inbox.IsDurable(s.Inbox, false) || s.Files != nil && s.Files.Durable():
 		s.refuseToServe(errNoState)
-	case inbox.IsDurable(s.Inbox, true): // it does not say, and may be a wrapper of one in memory
+	case inbox.IsDurable(s.Inbox, true): // the Inbox does not say whether it is durable, and may wrap one in memory
 		s.log.Warn("the relay has no State, so it forgets bans, cards and records at a restart",
 			"remedy", "if the inbox survives a restart, set Server.State too")
 	}
 }
 
-// refuseToServe records a mistake in the server's fields. It also logs that, since Speak cannot return it.
+// refuseToServe records a mistake in the server's fields. It also logs the mistake, since Speak cannot return an error.
 func (s *Server) refuseToServe(err error) {
 	s.mistake = err
 	s.log.Error("the relay refuses to serve", "err", err)

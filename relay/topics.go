@@ -43,13 +43,11 @@ func (p *Port) Subscribe(filter Address, confirm func()) error {
 // may still arrive.
 func (p *Port) Unsubscribe(filter Address) { p.server.topics.Unsubscribe(p.member(), filter) }
 
-// PublishTopic sets m.From, sends m to the subscribers of the topic m.To, which may include
-// this session, and returns their number. Nothing is stored for offline clients. A
-// subscriber whose outbox is full loses its oldest publications, first those that matched
-// by a wildcard. They are counted in [Stats], and it gets a NoticeGap for each affected filter.
-// A retained value that it has lost is sent again when the outbox has drained.
-// Changes to the retained value, selected by r, are written to Server.State asynchronously.
-// For a cluster, see [Port.Publish].
+// PublishTopic sets m.From, sends m to the subscribers of the topic m.To, which may include this session, and returns
+// their number. Nothing is stored for offline clients. A subscriber whose outbox is full loses its oldest publications,
+// first those that matched by a wildcard. They are counted in [Stats], and the subscriber gets a NoticeGap for each
+// affected filter. A retained value that the subscriber has lost is sent again when the outbox has drained. Changes to
+// the retained value, selected by r, are written to Server.State asynchronously. For a cluster, see [Port.Publish].
 //
 // The error is a [*Refusal], with CodeInvalidTopic, CodeRetainedFull or CodeOverloaded (too
 // many pending writes to the State), or from the policy. After an error, nothing has been

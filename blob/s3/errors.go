@@ -53,8 +53,8 @@ func diagnose(err error) error {
 	return errors.New(err.Error())
 }
 
-// isPlain404 reports whether a 404 lacks the error document of S3, as that of a proxy without a route does. minio then
-// makes up the code NoSuchKey or NoSuchBucket.
+// isPlain404 reports whether a 404 response lacks S3's error document, as when it comes from a proxy that has no
+// route. For these responses, minio makes up the code NoSuchKey or NoSuchBucket.
 func isPlain404(r minio.ErrorResponse) bool {
 	return r.StatusCode == http.StatusNotFound && r.XMLName.Local == ""
 }

@@ -45,7 +45,7 @@ type member struct {
 	stale atomic.Bool                              // the directory may have changed
 
 	sub       *nats.Subscription // may be nil; owned by sendHeartbeats
-	receiving sync.Mutex         // held by onMessage, which an earlier subscription may still be running
+	receiving sync.Mutex         // held by onMessage, because an earlier subscription may still be calling it
 
 	bus         chan cluster.Event
 	queue       chan cluster.Event // from NATS
@@ -76,8 +76,8 @@ func newMember(c *Cluster, inner cluster.Member) (*member, error) {
 	return m, nil
 }
 
-// subscribe does nothing if there is a subscription. One is kept while NATS is down, but ends with a connection that is
-// closed. Only the bus is used until there is another.
+// subscribe subscribes to the member's subject, unless it has a valid subscription. A subscription survives an outage
+// of NATS, but ends when its connection is closed. Until the next subscription, the member uses only the bus.
 func (m *member) subscribe() (err error) {
 	if m.sub.IsValid() {
 		return nil

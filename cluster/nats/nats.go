@@ -102,7 +102,7 @@ func Wrap(c cluster.Cluster, urls string, id *crypto.Identity, o *Options) (*Clu
 		nats.ClosedHandler(func(conn *nats.Conn) {
 			w.connected.Store(false)
 			log.Warn("the connection to NATS was closed; dialing again", "error", conn.LastError())
-			closed <- struct{}{} // it has room, since there is one connection at a time
+			closed <- struct{}{} // never blocks, since there is only one connection at a time
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { log.Warn("NATS reports an error", "error", err) }),
 	}
@@ -139,7 +139,8 @@ type task struct {
 	stop context.CancelFunc
 }
 
-// redial replaces each connection that nats.go has closed for good, as it does after an unknown error of the server.
+// redial dials a new connection whenever nats.go has closed the current one permanently. nats.go does so when the
+// server reports an error that it does not know.
 func (c *Cluster) redial(ctx context.Context, closed <-chan struct{}, dial func() (*nats.Conn, error)) {
 	for {
 		select {

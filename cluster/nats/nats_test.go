@@ -165,7 +165,8 @@ func TestOutage(t *testing.T) {
 	transferNATS(t, a, b, []byte("by NATS again"))
 }
 
-// The server does not tell its clients of a lower max_payload, and nats.go gives up a connection that has exceeded it.
+// The server does not tell its clients of a lower max_payload, and nats.go closes a connection permanently once it
+// has exceeded the limit.
 func TestConnectionThatIsClosedForGood(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()

@@ -170,7 +170,8 @@ func (db *DB) runEdits(s *session, groups [][]*edit) error {
 	b := s.newWrite()
 	if s.node != 0 && !slices.ContainsFunc(edits, func(e *edit) bool { return e.kind != editLease }) {
 		b = new(pgx.Batch)
-		queueAsyncFence(b, s.node) // a crash of the database ends every membership, and its leases with it
+		// Leases need not be durable: a crash of the database ends every membership, and the members' leases with it.
+		queueAsyncFence(b, s.node)
 	}
 	queueLocks(b, column(edits, func(e *edit) int64 { return e.lock }))
 	var deletes, extensions []*edit

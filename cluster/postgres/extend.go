@@ -13,17 +13,17 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
-// extendBatch is how many entries Extend changes in one transaction. Each may take a lock.
+// extendBatch is how many entries Extend changes in one transaction. Each entry may need a lock.
 const extendBatch = maxLockingBatch
 
-// selectDue returns the next entries to expire, with the start of a letter's data. It leaves the choice to Extend, so that
-// no statement has to pass over any number of rows.
+// selectDue returns the entries that expire next and, for letters, the first bytes of their data. Extend, not the
+// query, chooses which entries to extend, so that no statement has to skip an unbounded number of rows.
 const selectDue = `
 	SELECT inbox, seq, header, CASE WHEN get_byte(inbox, 0) = $4 THEN substring(data FOR $5) END
 	FROM entries WHERE due > $1 AND due < $2 AND due < 9223372036854775807 ORDER BY due FETCH FIRST ($3) ROWS WITH TIES`
 
-// Extend implements [expiry.Extender]. It begins with the entries that expire first, because nodes of earlier
-// releases go on purging.
+// Extend implements [expiry.Extender]. It begins with the entries that expire first, because nodes that run an
+// earlier release keep purging expired entries meanwhile.
 func (st store) Extend(ctx context.Context, letters, logs bool, before time.Time) error {
 	db, s := st.db, st.db.session()
 	for after, count := int64(math.MinInt64), 0; ; {
@@ -75,14 +75,16 @@ func scanEntryWithData(row pgx.CollectableRow) (*inbox.Entry, error) {
 	return e, err
 }
 
-// extendEntries leaves inboxes.next_due as it is, which is only a bound. The expiry is at offset 30 of a header; see appendHeader.
+// extendEntries sets the expiry of entries. It does not update inboxes.next_due, which is only a lower bound. The
+// expiry is at offset 30 of a header; see appendHeader.
 const extendEntries = `
 	UPDATE entries SET due = $3, header = overlay(header PLACING $4 FROM 31)
 	WHERE ctid = ANY (ARRAY (
 		SELECT (SELECT ctid FROM entries WHERE inbox = k.inbox AND seq = k.seq)
 		FROM unnest($1::bytea[], $2::bigint[]) k (inbox, seq)))`
 
-// queueExtensions adds one statement for edits that each name one entry. All get the time of the last.
+// queueExtensions adds one statement for all extensions, each of which names one entry. All entries get the expiry of
+// the last extension.
 func queueExtensions(b *pgx.Batch, extensions []*edit) {
 	until := extensions[len(extensions)-1].until
 	b.Queue(extendEntries,

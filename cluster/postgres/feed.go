@@ -56,7 +56,7 @@ const maxSmallRewrite = 4 << 10
 type rewrite struct {
 	put
 	replacements []inbox.Entry
-	needsNoRoom  bool // a full store accepts it
+	needsNoRoom  bool // accepted even if the store is full
 }
 
 // PutAndReplace implements [inbox.Rewriter]. It keeps no order with puts that have not completed.
@@ -64,8 +64,8 @@ func (st store) PutAndReplace(ctx context.Context, e *inbox.Entry, q inbox.Quota
 	return st.db.rewrite(ctx, e, q, replacements, len(replacements) > 0 && len(e.Data) <= maxSmallRewrite)
 }
 
-// PutReplacement is Put for an entry of a log whose other entries the caller deletes afterwards, such as a group's
-// roster. A full store accepts it if there are such entries. Unlike Put, it returns only after the commit.
+// PutReplacement is Put for an entry of a log whose other entries the caller deletes afterwards, such as a group's roster. A
+// full store accepts the entry if the log has other entries. Unlike Put, PutReplacement returns only after the commit.
 func (st store) PutReplacement(ctx context.Context, e *inbox.Entry, _ bool, done func(inbox.Result)) {
 	others, _, err := st.Count(ctx, e.To)
 	if err != nil {

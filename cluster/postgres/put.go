@@ -95,7 +95,7 @@ func groupByInbox(puts []*put) (groups [][]*put) {
 	return groups
 }
 
-// storePuts usually takes one transaction, or two if only some of the puts are simple.
+// storePuts stores a batch of puts. It usually needs one transaction, or two if only some of the puts are simple.
 func (db *DB) storePuts(s *session, groups [][]*put) {
 	for i, puts := range groups {
 		groups[i], _ = linkChains(puts)
@@ -108,7 +108,8 @@ func (db *DB) storePuts(s *session, groups [][]*put) {
 	db.storeOneByOne(s, slices.DeleteFunc(slices.Concat(groups...), (*put).isDecided))
 }
 
-// storeOneByOne takes one transaction. If that would store a put out of turn, each half of the puts gets its own.
+// storeOneByOne decides the puts one by one, in a single transaction. If the transaction would store a put out of
+// turn, it is rolled back, and each half of the puts is tried separately.
 func (db *DB) storeOneByOne(s *session, puts []*put) {
 	puts, linked := linkChains(puts)
 	if len(puts) == 0 {
@@ -128,7 +129,8 @@ func (db *DB) storeOneByOne(s *session, puts []*put) {
 
 const putEntries = `SELECT * FROM put_entries($1, $2, $3, 0, 0, NULL, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)`
 
-// queuePutEntries adds the statement that decides puts one by one, and sets their results. linked is as for linkChains.
+// queuePutEntries adds the statement that decides puts one by one, and sets their results. linked is the second
+// result of linkChains.
 func (db *DB) queuePutEntries(b *pgx.Batch, puts []*put, linked bool, room int64, growth *int64) {
 	statement, arguments := putEntries, putArguments(nanos(db.now()), room, puts)
 	if linked {

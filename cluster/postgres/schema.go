@@ -133,7 +133,7 @@ const addFirstSeq = `
 	END $$;`
 
 // upgradeSchema adds inboxes.first_seq and the functions that maintain it, unless Options.Existing is set. A node
-// also works without them.
+// also works without this upgrade.
 func (db *DB) upgradeSchema(ctx context.Context, conn *pgx.Conn) error {
 	var upgraded bool
 	err := conn.QueryRow(ctx, `SELECT prosrc LIKE '%first_seq%' FROM pg_proc WHERE oid = 'put_entries'::regproc`).Scan(&upgraded)

@@ -8,12 +8,14 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
-// This file implements inbox.Turn. Batches run one after another, so a predecessor has either been decided, or is in the
-// same batch. The puts of a batch that follow one another form a chain.
+// This file implements inbox.Turn. Batches run one after another, so a put's predecessor has either been decided
+// already, or is in the same batch. Within a batch, a put and its predecessors form a chain.
 
-// putEntriesInTurn is putEntries for a batch with chains, whose numbers are in $14. put_entries does not know of them, but
-// rarely stores a put after it has refused an earlier one of that sender: mostly if a smaller entry still fits. The statement
-// then divides by zero, which is a way to roll the transaction back without holding its locks for another round trip.
+// putEntriesInTurn is putEntries for a batch with chains. $14 holds the chain number of each put.
+//
+// The function put_entries does not know about chains, so it may store a put after refusing an earlier put of the
+// same chain. This is rare, and happens mostly when a smaller entry still fits. The statement then divides by zero,
+// which rolls the transaction back without holding its locks for another round trip.
 const putEntriesInTurn = `
 	WITH decided AS (` + putEntries + `),
 	out_of_turn AS (
@@ -31,8 +33,8 @@ func wasOutOfTurn(err error) bool {
 	return ok && e.Code == codeDivisionByZero
 }
 
-// linkChains refuses the puts that are out of turn already. It returns the others with their chains set, and whether
-// any of them follows another.
+// linkChains refuses the puts that are already out of turn. It returns the other puts with their chain numbers set,
+// and reports whether any of these has its predecessor in the batch.
 func linkChains(puts []*put) (open []*put, linked bool) {
 	open = make([]*put, 0, len(puts))
 	var chains map[*inbox.Turn]int32
@@ -60,8 +62,8 @@ func linkChains(puts []*put) (open []*put, linked bool) {
 	return open, linked
 }
 
-// decideTurns records the results that a transaction has given to puts. Those that it has not stored, and that follow a
-// refused one, are out of turn, whatever else it has found.
+// decideTurns records each put's result in its turn, after a transaction. If a put was not stored and its predecessor
+// was refused, its result becomes inbox.ErrOutOfTurn, whatever the transaction returned for it.
 func decideTurns(puts []*put) {
 	for _, p := range puts {
 		if !p.isDecided() {

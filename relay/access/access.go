@@ -33,12 +33,12 @@ type Config struct {
 	// the clients that prove to hold one of the keys.
 	KeyFile string
 
-	// AllowV1 lets a listed key count in brep's handshake v1, which is all that MERK-BREP's clients have. Any other
-	// relay at which such a client logs in can then log in here as that client.
+	// AllowV1 admits a listed key even if it logs in with brep's handshake v1, the only handshake that MERK-BREP's
+	// clients have. This is a risk: if a client also uses v1 at another relay, that relay can log in here as the client.
 	AllowV1 bool
 
-	// TokenFile is the path of a file with one token per line. A line that could be guessed, such as a heading
-	// or a name, admits nobody and is logged. The output of sotto token, UUIDs and 32 random hexadecimal digits count.
+	// TokenFile is the path of a file with one token per line. A line that could be guessed, such as a heading or a name,
+	// admits nobody and is logged. Valid tokens include the output of sotto token, UUIDs, and 32 random hexadecimal digits.
 	TokenFile string
 
 	// JWT admits the holders of signed tokens, if it names a key.

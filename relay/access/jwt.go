@@ -20,7 +20,8 @@ type JWTConfig struct {
 	SecretFile string // a shared secret of at least 32 bytes, for HS256, HS384 and HS512
 	JWKSURL    string // where a JWK Set is fetched, and fetched again as it changes
 
-	// Issuer, if not empty, must equal the claim "iss". A JWKSURL needs it, or "iss" in Require.
+	// Issuer, if not empty, must equal the claim "iss". If JWKSURL is set, either Issuer must be set or Require must
+	// contain "iss".
 	Issuer string
 
 	// Audience must be among those of the claim "aud". If it is empty, tokens must have no audience, since

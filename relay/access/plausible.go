@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// This file recognizes text that was probably not meant as a secret, or that can be guessed. Such text admits
-// nobody, so the usual forms of random secrets must never be taken for it.
+// This file recognizes text that was probably not meant as a secret, or that can be guessed. Such text admits nobody,
+// so the usual forms of random secrets must never be classified as guessable.
 
 const (
 	shortSecret  = 16
@@ -25,7 +25,7 @@ var (
 	// labelled matches a secret that has a name, a comment or quotes attached.
 	labelled = regexp.MustCompile(`^([A-Z]?[a-z_.-]{3,}|[A-Z_]{3,})[=:][^=]|#[A-Za-z]{3,}$|\s#|^["'].*["']$`)
 
-	// deviceName matches a name, followed by words and short parts such as iPhone or 10th, with a separator before each.
+	// deviceName matches a capitalized name followed by words or short parts such as iPhone or 10th, each after a separator.
 	deviceName = regexp.MustCompile(`^[A-Z][a-z]{2,}([-_.]([A-Z]?[a-z]+|[A-Za-z]{0,8}\d{0,4}[a-z]{0,2})){1,5}$`)
 
 	wordsAndNumber = regexp.MustCompile(`^(.{1,3}|([A-Z]?[a-z]{2,}|[A-Z]{3,})*\d{0,10})$`)
@@ -40,7 +40,7 @@ func implausibility(secret string) string {
 		return "is short enough to be guessed"
 	case countNovel(secret) < leastNovel && !generated.MatchString(secret):
 		return "is a simple pattern that can be guessed"
-	case isScrambled(secret) || generated.MatchString(secret): // the usual cases, without the cost of the others
+	case isScrambled(secret) || generated.MatchString(secret): // the usual secrets skip the more expensive checks
 		return ""
 	case otherData.MatchString(secret):
 		return "looks like an address, a path or a date, and not like a secret"

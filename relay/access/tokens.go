@@ -108,7 +108,8 @@ func (p *tokenParser) addLine(line input.Line) error {
 	hash, problem := sha256.Sum256([]byte(token)), implausibility(token)
 	if strings.ContainsFunc(token, isNotInToken) {
 		isSecret := func(field string) bool { return implausibility(field) == "" }
-		if slices.ContainsFunc(strings.FieldsFunc(token, isNotInToken), isSecret) { // somebody is meant to be admitted
+		// If the line contains a plausible secret, it was meant to admit somebody, and must not be ignored.
+		if slices.ContainsFunc(strings.FieldsFunc(token, isNotInToken), isSecret) {
 			return fmt.Errorf("line %d: a token may contain only printable ASCII without spaces, quotes, commas and semicolons; "+
 				"write one per line, and start names or comments with a space and #", line.Number)
 		}

@@ -1,6 +1,6 @@
-// Package admin inspects and manages a running relay: its sessions, bans, inboxes, counters and
-// backups. An [Admin] has the operations of sotto admin. Programs usually get one from relay/node,
-// whose Config.AdminSocket also offers them to that command. See docs/access.md.
+// Package admin inspects and manages a running relay: its sessions, bans, inboxes, counters and backups. An [Admin]
+// has the operations of sotto admin. Programs usually get one from relay/node, whose Config.AdminSocket also makes
+// the operations available to the sotto admin command. See docs/access.md.
 //
 // No operation returns a token or the contents of a message. Names and subjects are chosen by users,
 // and must be escaped wherever they are shown.

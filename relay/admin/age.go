@@ -14,18 +14,19 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/host"
 )
 
-// An AgeFilter selects stored data by its age, in order to free room. After an error, another call erases the rest.
+// An AgeFilter selects stored data by its age, in order to free room. If a method that takes an AgeFilter fails
+// partway, call it again to erase the rest.
 type AgeFilter struct {
 	Before time.Time // required, and not in the future
 	DryRun bool      // only counts what would be erased
 }
 
-// Freed says what was erased for its age, or would be in a dry run.
+// Freed reports how much was erased because of its age or, in a dry run, how much would be erased.
 type Freed struct {
-	Count int // of messages, groups, files or keys
+	Count int // the number of messages, groups, files or keys
 	Bytes int64
 
-	UnknownFiles int `json:",omitempty"` // that EraseOldFiles has kept because their age is unknown
+	UnknownFiles int `json:",omitempty"` // files that EraseOldFiles kept because their age is unknown
 }
 
 // eraseByAge checks a filter, calls erase, and logs its result. what names the things that erase counts.
@@ -49,8 +50,8 @@ func (a *Admin) eraseByAge(filter AgeFilter, what string, erase func(*Freed) err
 	return freed, nil
 }
 
-// PurgeOld is like [Admin.Purge] for the messages in all inboxes that were stored before a time. Pools also forget the jobs
-// that they have finished before then, which do not count as messages.
+// PurgeOld is like [Admin.Purge], but deletes the messages that were stored before filter.Before, in all inboxes.
+// Pools also forget the jobs that they finished before that time. The result does not count finished jobs.
 func (a *Admin) PurgeOld(ctx context.Context, filter AgeFilter) (Freed, error) {
 	store, err := a.inspector()
 	if err != nil {
@@ -65,7 +66,7 @@ func (a *Admin) PurgeOld(ctx context.Context, filter AgeFilter) (Freed, error) {
 			if r.Address.Realm == relay.RealmLog {
 				continue
 			}
-			// r.Oldest is the time of the first message, and later mail from a mesh can be older.
+			// r.Oldest cannot rule an inbox out: it is the time of the first message, and later mail from a mesh can be older.
 			messages, err := store.Messages(ctx, r.Address)
 			if err != nil {
 				return err
@@ -88,8 +89,8 @@ func (a *Admin) PurgeOld(ctx context.Context, filter AgeFilter) (Freed, error) {
 	})
 }
 
-// EraseUnusedGroups is like [Admin.EraseLog] for each group that was made before a time, and has had no entry and no
-// new key since. Reading leaves no trace, and so does not count as use.
+// EraseUnusedGroups is like [Admin.EraseLog] for each group that was created before filter.Before, and has had no new
+// entry and no new key since. The relay does not record reads, so reading does not count as use.
 func (a *Admin) EraseUnusedGroups(ctx context.Context, filter AgeFilter) (Freed, error) {
 	store, err := a.inspector()
 	if err != nil {
@@ -132,11 +133,12 @@ func partsByGroup(recipients []inbox.Recipient) map[logs.Group][]logs.ID {
 	return parts
 }
 
-// useOf reports whether a group has been used since a time. If not, it also returns the size of its parts.
+// useOf reports whether a group has been used since the given time. For an unused group, it also returns the total
+// size of its parts.
 func (a *Admin) useOf(
 	ctx context.Context, store inbox.Inspector, g logs.Group, parts []logs.ID, since time.Time,
 ) (bytes int64, isUsed bool, err error) {
-	// A roster is stored with the time of the group's first one, but its epoch is the time of the latest removal.
+	// A roster is always stored with the time of the group's first roster. Its epoch, however, is the time of the latest removal.
 	r, err := a.rosterOf(ctx, g)
 	if err != nil || int64(r.Epoch) > since.Unix() {
 		return 0, true, err
@@ -156,7 +158,7 @@ func (a *Admin) useOf(
 	return bytes, false, nil
 }
 
-// EraseOldFiles erases the stored files whose upload was completed before a time.
+// EraseOldFiles erases the stored files whose upload was completed before filter.Before.
 func (a *Admin) EraseOldFiles(ctx context.Context, filter AgeFilter) (Freed, error) {
 	keeper, err := a.fileKeeper()
 	if err != nil {
@@ -165,7 +167,7 @@ func (a *Admin) EraseOldFiles(ctx context.Context, filter AgeFilter) (Freed, err
 	return a.eraseByAge(filter, "files", func(freed *Freed) error {
 		erased, err := keeper.EraseFunc(ctx, func(f filestore.File) bool {
 			switch {
-			case f.Unfinished: // it is forgotten a day after its last segment
+			case f.Unfinished: // an unfinished file is forgotten anyway, a day after its last segment
 			case f.Time.IsZero():
 				freed.UnknownFiles++
 			case f.Time.Before(filter.Before):
@@ -182,8 +184,8 @@ func (a *Admin) EraseOldFiles(ctx context.Context, filter AgeFilter) (Freed, err
 	})
 }
 
-// EraseUnusedRecords is like [Admin.EraseRecords] for the keys that have not logged in since a time. Logins are recorded
-// only once a week, so it also spares the keys that may have logged in since.
+// EraseUnusedRecords is like [Admin.EraseRecords] for each key that has not logged in since filter.Before. The relay
+// records a key's login only once a week, so a key is also spared if it may have had an unrecorded login since that time.
 func (a *Admin) EraseUnusedRecords(ctx context.Context, filter AgeFilter) (Freed, error) {
 	return a.eraseByAge(filter, "keys' records", func(freed *Freed) error {
 		erased, err := host.OfServer(a.srv).Records.EraseUnused(ctx, time.Since(filter.Before), filter.DryRun)

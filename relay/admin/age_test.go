@@ -46,7 +46,8 @@ func keeping(t *testing.T, test func(t *testing.T, a, b *testRelay)) {
 	})
 }
 
-// frees checks that a dry run erases nothing and predicts the result, which it returns.
+// frees runs erase as a dry run and then for real, and returns the result. It checks that the dry run erases nothing,
+// and predicts the result.
 func frees(t *testing.T, erase func(context.Context, admin.AgeFilter) (admin.Freed, error), before time.Time) admin.Freed {
 	t.Helper()
 	predicted, err := erase(t.Context(), admin.AgeFilter{Before: before, DryRun: true})

@@ -21,8 +21,9 @@ type InboxList struct {
 	Total   int               // including those that were left out
 }
 
-// Inboxes lists the n largest inboxes, with their dead jobs and without logs. Zero means DefaultMax, and the limit is 50,000.
-// Like Messages and Purge, it requires a store that is an [inbox.Inspector], as all in this module are.
+// Inboxes lists the n largest inboxes. Dead jobs count as part of their inbox, and logs are left out. If n is zero,
+// DefaultMax is used; n can be at most 50,000. Like Messages and Purge, Inboxes requires a store that is an
+// [inbox.Inspector], as all stores in this module are.
 func (a *Admin) Inboxes(ctx context.Context, n int) (InboxList, error) {
 	store, err := a.inspector()
 	if err = cmp.Or(err, checkMax(n)); err != nil {
@@ -46,7 +47,8 @@ func (a *Admin) Messages(ctx context.Context, to relay.Address) ([]inbox.Message
 }
 
 // Purge deletes the messages that are stored for an address, including leased ones and dead jobs, and returns their
-// number. They count as dropped, and their senders are not told. A pool also forgets its attempts and finished jobs.
+// number. They count as dropped, and their senders are not told. If the address has a pool, its counts of attempts
+// and its record of finished jobs are deleted too.
 func (a *Admin) Purge(ctx context.Context, to relay.Address) (deleted int, err error) {
 	if deleted, err = poolstore.Erase(ctx, host.OfServer(a.srv).State, to, a.erase); err == nil || deleted > 0 {
 		a.log.Info("admin: purged an inbox", "to", to, "messages", deleted)

@@ -139,8 +139,8 @@ func (a *Admin) EraseLog(ctx context.Context, id string) (deleted int, err error
 	return a.eraseLogs(ctx, ids)
 }
 
-// wholeGroup returns the logs of a group that have a part among stored, followed by its roster. That is erased last, or a
-// removed member could present an old one and read the rest.
+// wholeGroup returns the IDs of those logs of g that have a part in stored, followed by the ID of g's roster. The roster
+// must be erased last. Otherwise a removed member could present an old roster and read the logs that are not erased yet.
 func wholeGroup(g logs.Group, stored []logs.ID) []logs.ID {
 	found := make(map[logs.ID]bool)
 	for _, part := range stored {

@@ -10,8 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// NewPools returns the collector of the sotto_pool_* metrics, which sum up all pools. Each collection asks the server's store for
-// the dead jobs, if it is an [inbox.Meter], and for those of pools without workers. What takes over two seconds is left out.
+// NewPools returns the collector of the sotto_pool_* metrics, which sum up all pools. Each collection asks the
+// server's store for the number of dead jobs, if the store is an [inbox.Meter], and for the waiting jobs of pools
+// without workers. A figure that the store does not deliver within two seconds is left out.
 func NewPools(s *relay.Server) prometheus.Collector {
 	return poolCollector{
 		server:  s,

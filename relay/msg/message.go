@@ -32,8 +32,8 @@ type Message struct {
 	Data []byte
 	TTL  time.Duration // maximum time in the inbox; DialectLimits.InboxTTL is the default and the cap
 
-	// Accepted is for relay.Port.Keep: when another relay first accepted the message. It is stored with that time, unless
-	// that is nil or in the future. TTL counts from now in any case.
+	// Accepted is the time at which another relay first accepted the message. relay.Port.Keep stores the message with
+	// this time, unless Accepted is nil or in the future. TTL always counts from the present.
 	Accepted *time.Time
 
 	// Form and Flags are defined by the dialect and stored with the message. Form tells
@@ -57,9 +57,10 @@ type Message struct {
 	// Receipt.
 	Note []byte
 
-	// Turn and After keep the order of a sender that repeats refused messages. Either may be nil. After is the Turn of
-	// an earlier message to the same recipient whose Outcome was Pending. If that is not stored, this one is refused
-	// with Outcome.OutOfTurn, provided that the inbox supports it. The server retains Turn only if the Outcome is Pending.
+	// Turn and After keep the order of a sender that repeats refused messages. Either may be nil. After is the Turn
+	// of an earlier message to the same recipient whose Outcome was Pending. If the earlier message ends up not being
+	// stored, this message is refused with Outcome.OutOfTurn, provided that the inbox supports turns. The server
+	// retains Turn only if the Outcome is Pending.
 	Turn, After *inbox.Turn
 }
 

@@ -1,10 +1,10 @@
-// Package policy has policies ready to use as relay.Server.Policy: a file of keys
-// ([KeyFile]), and tokens that the program verifies ([Tokens]).
+// Package policy provides ready-made policies for relay.Server.Policy: one for a file of keys ([KeyFile]), and one
+// for tokens that the program verifies ([Tokens]).
 //
-// They decide who may claim an address, which is where a session of a dialect
-// with names logs in. A dialect without names claims none, so these policies let
-// everybody use it; package access closes those entrances too. What sessions send,
-// publish and join is left to the program, which sets the other functions of the policy.
+// The policies decide who may claim an address. In a dialect with names, claiming an address is how a session logs
+// in. In a dialect without names, sessions claim no address, so these policies let everybody use the dialect; package
+// access can restrict those dialects too. The policies do not restrict what sessions send, publish and join. For
+// that, the program sets the other functions of the relay.Policy.
 //
 // It is no store of accounts and issues no tokens; it ends no sessions either: a
 // program that revokes something calls relay.Server.Kick.

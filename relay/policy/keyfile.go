@@ -46,10 +46,10 @@ func OpenKeyFile(path string) (*KeyFile, error) {
 	return f, nil
 }
 
-// Policy returns the policy that lets the holders of the keys log in, and nobody
-// else: any other address is refused with relay.CodeDenied, and gets no pushes. So is a login
-// with brep's handshake v1, which another relay may have passed on; package access can admit those.
-// It follows the file as it is read again. Sessions that have logged in stay; see Reload.
+// Policy returns a policy that lets only the holders of the listed keys log in. Any other address is refused with
+// relay.CodeDenied, and gets no pushes. A login with brep's handshake v1 is refused too, because another relay may
+// have passed it on; package access can admit these logins. The policy follows the file whenever the file is read
+// again. Sessions that have already logged in stay; see Reload.
 func (f *KeyFile) Policy() relay.Policy {
 	return allow(func() keySet { return *f.keys.Load() })
 }

@@ -66,8 +66,7 @@ func TestKeyPolicy(t *testing.T) {
 	assert.Equal(t, "denied: a listed key needs handshake v2", line(err))
 }
 
-// TestKeyPolicyOverBrep: a key that is not allowed is told so, and that it need
-// not try again.
+// TestKeyPolicyOverBrep checks that a key that is not allowed is refused, and is told that it need not try again.
 func TestKeyPolicyOverBrep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		srv := &relay.Server{Policy: allowKeys(t, key(t, 1)), Logger: slog.New(slog.DiscardHandler)}

@@ -208,8 +208,9 @@ func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []
 		crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) == nil
 }
 
-// supersedes reports whether the publisher of a card opens a letter with the key id newer, and may not open one with stored.
-// A stored letter that it opens stays, since the newer one may be a repeat with another content.
+// supersedes reports whether a letter with the key ID newer should replace a stored letter with the key ID stored. It
+// should if the card's publisher can open the newer letter, but perhaps not the stored letter. A stored letter that
+// the publisher can open always stays, since the newer letter may be a repeat with different content.
 func supersedes(newer, stored crypto.KeyID, card *crypto.Card, opensLetterKeys bool) bool {
 	if stored == card.KeyID() || stored == card.LetterKeyID() && opensLetterKeys {
 		return false

@@ -18,7 +18,7 @@ import (
 
 var errDeadRequest = &relay.Refusal{Code: relay.CodeMalformed, Reason: "invalid request about dead jobs"}
 
-// aboutDead returns the fields of a request about dead jobs.
+// aboutDead decodes a request about dead jobs, and returns it with the server's pools.
 func (h requestHandler) aboutDead(q *request) (*pool.Table, *poolwire.Request, error) {
 	server, _ := host.Of(h.port)
 	if server.Inbox == nil {

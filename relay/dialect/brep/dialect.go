@@ -151,7 +151,7 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if p.Durable(d.Durable) {
 		cfg.Features |= handshake.FeatureDurable
 	}
-	if server, _ := host.Of(p); d.Mesh == nil && !server.HasMesh { // relays of a mesh verify receipts
+	if server, _ := host.Of(p); d.Mesh == nil && !server.HasMesh { // the relays of a mesh verify receipts, which needs signatures
 		cfg.Features |= handshake.FeatureReceiptTokens
 	}
 	if d.Mesh != nil {
@@ -161,7 +161,8 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 		m.CheckDialect(d.Identity.Public(), d.Advertise, d.SealedOnly)
 	}
 	if _, ok := d.Mesh.(cardMesh); ok {
-		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes | handshake.FeatureMeshMail // only package mesh has any
+		// Only package mesh implements these features.
+		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes | handshake.FeatureMeshMail
 	}
 	if _, ok := d.Mesh.(channelMesh); ok {
 		cfg.Features |= handshake.FeatureMeshChannels

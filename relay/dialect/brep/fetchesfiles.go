@@ -14,7 +14,7 @@ import (
 //	key     the identity, 32 bytes
 //	value   when the card ends, as in cardsBucket ‖ SHA-256 of the card
 //
-// A mark counts only for the card that it names, because the two are not written together.
+// A mark counts only for the card that it names, because the mark and the card are not written together.
 const fetchesFilesBucket = "brep-fetches-files-v1"
 
 // marksCard reports whether a value of fetchesFilesBucket names an encoded card.

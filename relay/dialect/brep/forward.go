@@ -30,7 +30,7 @@ func (s *session) forward(f *frame.Brep, msg []byte) error {
 	if on, err := s.admit(f); !on {
 		return err
 	}
-	m := &s.msg // it is zero between messages, but admit may have set its turns
+	m := &s.msg // s.msg is zero between messages, but admit may have set Turn and After
 	m.To = relay.Address{Realm: relay.RealmBrep, Name: borrow(f.Payload[:recipientSize])}
 	m.ID, m.Form, m.Data = f.ID, s.form, msg
 	if s.form == formExtended {

@@ -9,12 +9,13 @@ import (
 
 // This file implements the LIFETIME frame (spec native.md, "Lifetimes").
 
-// maxLifetimeExponent stands for 127 years. Not much more would fit into a time.Duration.
+// maxLifetimeExponent gives a lifetime of 127 years, which is near the maximum of a time.Duration.
 const maxLifetimeExponent = 26
 
 var errLifetime = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the payload of LIFETIME must be one byte"}
 
-// A lifetime carries what a LIFETIME frame says to the next frame of the session. A nil lifetime sets no limit.
+// A lifetime holds the duration from a LIFETIME frame until the session's next frame, to which the duration applies.
+// A nil *lifetime sets no limit.
 type lifetime struct {
 	id      relay.ID
 	next    time.Duration // for the next frame, if it has that id

@@ -12,12 +12,11 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// A sent holds the outcomes of one sender's recent messages. A duplicate is answered
-// with the original outcome and is not delivered again (spec native.md, "Delivery"). A message
-// that was refused on arrival may be retried, but only in a session that was told of the
-// refusal. A sender that was disconnected before learning of it has sent later messages, so
-// accepting its resend would break the order. After a temporary failure or a refusal for lack of room, any
-// session may retry a message that has not been overtaken.
+// A sent holds the outcomes of one sender's recent messages. A duplicate is answered with the original outcome and is
+// not delivered again (spec native.md, "Delivery"). A message that was refused on arrival may be retried, but only in
+// a session that was told of the refusal. A sender that was disconnected before learning of it has sent later
+// messages, so accepting its resend would break the order. After a temporary failure or a refusal for lack of room,
+// any session may retry a message, provided that no later message has overtaken it.
 type sent struct {
 	memory *memory
 	sender crypto.PublicKey
@@ -31,8 +30,10 @@ type sent struct {
 	// recipient or in the inbox. For a moment a sender may have two sessions, and the
 	// newer one repeats what the older one has not done with: what it sends after that
 	// must not come first.
-	turn  sync.Mutex
-	spare *inbox.Turn // for the next message, so that only a pending one allocates; guarded by turn
+	turn sync.Mutex
+	// spare is the Turn for the next message. It is reused, so that only a pending message costs an allocation. It is
+	// guarded by turn.
+	spare *inbox.Turn
 
 	mu      sync.Mutex // held by the callers of all methods but expire and keepTurn
 	history history
@@ -85,8 +86,9 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 			h.setDetail(n, detail{owner: s.owner(), hadRole: s.hasRole(), shared: shared})
 			return x.checkTurn(m, n, s, mustWait)
 		}
-		// Clients never give up a letter that is stored first, or a notice, which is quiet. Later messages would pass a
-		// refusal that is only repeated.
+		// Clients never give up on a letter that is stored first, or on a notice (which has a quiet ID). After a
+		// retriable refusal, a resend of these counts as a new message. If the relay merely repeated the refusal,
+		// later messages would overtake it.
 		isPersistent := h.entry(n).storeFirst || isStorable(m) && wire.IsQuiet(m.ID)
 		isNew := s.requests.ordered && isPersistent && h.detail(n).isRetriable()
 		if status, d := h.entry(n).status, h.detail(n); !isNew && (d.told == 0 || d.told != s.number) {

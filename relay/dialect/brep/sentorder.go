@@ -10,9 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// This file keeps a sender's order when a message fails and is sent again (spec native.md, "Order").
-// A message is checked against the outcomes in the history. If its predecessor has none yet, it names that, and the
-// inbox checks it; see inbox.Turn.
+// This file keeps a sender's order when a message fails and is sent again (spec native.md, "Order"). Each message is
+// checked against the outcomes of earlier messages in the history. If its predecessor has no outcome yet, the message
+// carries the predecessor's turn, and the inbox does the check; see inbox.Turn.
 
 // failingSweeps makes a failure count for at least one whole interval between sweeps.
 const failingSweeps = 2
@@ -26,7 +26,7 @@ func isTemporary(code relay.Code) bool {
 	return code == relay.CodeInternal || code == relay.CodeOverloaded
 }
 
-// mayPass reports whether the same message may be accepted later, after a refusal on arrival with this code.
+// mayPass reports whether a refusal on arrival with this code is transient, so that the same message may be accepted later.
 func mayPass(code relay.Code) bool {
 	switch code {
 	case relay.CodeQuota, relay.CodeInboxFull, relay.CodeStorageFull, relay.CodeGoingAway:
@@ -35,16 +35,17 @@ func mayPass(code relay.Code) bool {
 	return isTemporary(code)
 }
 
-// isRetriable reports whether a message has been refused, and its sender is likely to repeat it. That is not so for one
-// that was accepted and then evicted.
+// isRetriable reports whether a message has been refused, and its sender is likely to repeat it. It returns false for
+// a message that was accepted and later evicted.
 func (d detail) isRetriable() bool { return isTemporary(d.code) || d.told != 0 && mayPass(d.code) }
 
-// isOrderedWith reports whether a message tells where its sender stands with another one to the same destination. Clients
-// repeat their letters, which ask to be stored first, independently of their other messages.
+// isOrderedWith reports whether the sender keeps e in order with other, a message to the same destination, so that e
+// shows whether the sender has moved past other. Clients repeat their letters, which ask to be stored first,
+// independently of their other messages.
 func (e *entry) isOrderedWith(other *entry) bool { return e.storeFirst || !other.storeFirst }
 
-// checkTurn refuses the message that has just arrived if it must wait for its predecessor, and that has failed. Otherwise it
-// gives a direct message of an ordered session its turn.
+// checkTurn refuses the message that has just arrived if it must wait for its predecessor and the predecessor has
+// failed. Otherwise, if it is a storable message of an ordered session, checkTurn gives it a turn.
 func (x *sent) checkTurn(m *frame.Brep, n uint16, s *session, mustWait bool) (o outcome, refused bool) {
 	if !mustWait || x.failing == 0 || !x.followsFailure(n, s) {
 		if s.requests.ordered && isStorable(m) {
@@ -61,8 +62,8 @@ func (x *sent) checkTurn(m *frame.Brep, n uint16, s *session, mustWait bool) (o 
 	return outOfTurn, true
 }
 
-// followsFailure reports whether an earlier message to the same destination has been refused for a cause that may pass,
-// and the sender has not gone on since.
+// followsFailure reports whether an earlier message to the same destination has been refused for a transient reason,
+// and the sender has not moved past it since.
 func (x *sent) followsFailure(n uint16, s *session) bool {
 	h := &x.history
 	own := h.entry(n)
@@ -76,7 +77,7 @@ func (x *sent) followsFailure(n uint16, s *session) bool {
 		if isTemporary(d.code) || d.told == s.number && mayPass(d.code) {
 			return true
 		}
-		// The inbox checks against a letter that is still pending.
+		// If the earlier letter is still pending, the inbox checks the order against it.
 		wentOn := e.status == 0 && e.storeFirst || e.status != 0 && d.told == 0
 		if wentOn && d.owner == s.owner() && e.isOrderedWith(own) {
 			return false
@@ -85,15 +86,15 @@ func (x *sent) followsFailure(n uint16, s *session) bool {
 	return false
 }
 
-// mayRetry reports whether a message has been refused for a cause that may pass, and no later one to the same destination
-// has been accepted or may still be.
+// mayRetry reports whether a message has been refused for a transient reason, and no later message to the same
+// destination has been accepted or is still pending.
 func (x *sent) mayRetry(n uint16) bool {
 	h := &x.history
 	d := h.detail(n)
 	if !d.isRetriable() {
 		return false
 	}
-	if d.code == relay.CodeGoingAway { // that was no decision about the message
+	if d.code == relay.CodeGoingAway { // the relay was shutting down, and did not judge the message
 		return true
 	}
 	own := h.entry(n)
@@ -108,13 +109,13 @@ func (x *sent) mayRetry(n uint16) bool {
 
 // An openTurn belongs to a direct message of an ordered session whose first outcome is pending.
 type openTurn struct {
-	id    uint64 // see entry, also for to
+	id    uint64 // id and to are as in entry
 	to    uint32
 	owner uint32 // see detail
 	turn  *inbox.Turn
 }
 
-// giveTurn sets the turns of the message that s is about to send. The caller also holds x.turn.
+// giveTurn sets Turn and After in the message that s is about to send. The caller holds x.turn as well as x.mu.
 func (x *sent) giveTurn(e *entry, s *session, mustWait bool) {
 	var previous *inbox.Turn
 	for _, open := range slices.Backward(x.open) {
@@ -126,7 +127,7 @@ func (x *sent) giveTurn(e *entry, s *session, mustWait bool) {
 	if mustWait {
 		s.msg.After = previous
 	} else if previous != nil && !e.storeFirst {
-		return // its success must not hide the failure of the previous one
+		return // this message gets no turn, or its success would hide the previous message's failure
 	}
 	if x.spare == nil {
 		x.spare = new(inbox.Turn)
@@ -135,7 +136,8 @@ func (x *sent) giveTurn(e *entry, s *session, mustWait bool) {
 	s.msg.Turn = x.spare
 }
 
-// keepTurn lets later messages name m, whose outcome was Pending. The caller holds x.turn, but not x.mu.
+// keepTurn records the turn of m, whose outcome was Pending, so that later messages can wait for it. The caller holds
+// x.turn, but not x.mu.
 func (x *sent) keepTurn(m *relay.Message, s *session) {
 	x.spare = nil
 	x.mu.Lock()
@@ -151,7 +153,8 @@ func (x *sent) keepTurn(m *relay.Message, s *session) {
 	x.open = append(x.open, openTurn{id: e.id, to: e.to, owner: s.owner(), turn: m.Turn})
 }
 
-// endTurn is called for the first outcome of a message, for which the history answers from then on.
+// endTurn forgets the turn of a message when the message gets its first outcome. From then on, later messages are
+// checked against the history.
 func (x *sent) endTurn(id relay.ID) {
 	if len(x.open) == 0 {
 		return
@@ -161,7 +164,7 @@ func (x *sent) endTurn(id relay.ID) {
 	if i < 0 {
 		return
 	}
-	copy(x.open[1:], x.open[:i]) // it is usually the oldest, so this moves less than slices.Delete
+	copy(x.open[1:], x.open[:i]) // the turn is usually the oldest, so this moves less than slices.Delete
 	x.open = x.open[1:]
 }
 

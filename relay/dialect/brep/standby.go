@@ -30,8 +30,8 @@ func (s *session) StandbyRank() standby.Rank {
 	return standby.Reading
 }
 
-// IsLocalOnly implements standby.Session. A yielding session that lacks the option for a secondary one is waiting for
-// the answer to a file, which may come from another relay. The Go client of 0536fc56 logs in like that.
+// IsLocalOnly implements standby.Session. A yielding session that logged in without FlagLoginSecondary is not local only, because
+// it is waiting for the answer to a file, which may come from another relay. The Go client of 0536fc56 logs in like that.
 func (s *session) IsLocalOnly() bool {
 	return s.StandbyRank() == standby.Yielding && s.options&frame.FlagLoginSecondary != 0
 }

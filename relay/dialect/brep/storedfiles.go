@@ -16,11 +16,12 @@ import (
 //	value   when the card ends, as in cardsBucket ‖ the card's key id, if the client also opens letter keys
 //	        ‖ 00, if it does that but receives no stored files
 //
-// The two flags share a value because a node of a cluster that knows only the first then clears the second at each put_card.
+// The two flags, stored_files and letter_keys, share one value because of older nodes in a cluster. A node that knows
+// only stored_files overwrites the value at each put_card, and thereby clears letter_keys.
 const storedFilesBucket = brepstore.StoredFilesBucket
 
-// cardRecord returns a card with the flags of its put_card. A secondary session cannot speak for the one that reads the letters,
-// unless both are workers. Those refuse all files.
+// cardRecord returns a card together with the flags of its put_card request. A secondary session cannot declare letter_keys for
+// the session that reads the letters, unless both are workers. Workers never get stored_files, because they refuse all files.
 func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
 	storedFiles, _ := q.in.Get("stored_files").Bool()
 	letterKeys, _ := q.in.Get("letter_keys").Bool()

@@ -271,8 +271,9 @@ func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 	})
 }
 
-// A notice that is refused for ever leaves its recipient believing that a discarded letter is still stored. But a client that
-// does not ask to store its letters first expects one that was overtaken to fail.
+// A repeated notice must count as a new message: if it were refused forever, its recipient would go on believing that
+// a discarded letter is still stored. For other messages that are not stored first, the client expects a repeat to
+// fail once it has been overtaken.
 func TestRepeatOfAMessageThatWasDroppedAfterItsHandover(t *testing.T) {
 	for _, isNotice := range []bool{true, false} {
 		bubble(t, withHeldStore, func(t *testing.T, r *rig) {

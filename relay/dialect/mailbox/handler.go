@@ -30,8 +30,8 @@ type Options struct {
 	// TrustedProxies lists the proxies whose X-Forwarded-For header is used, as in ws.Options.
 	TrustedProxies []netip.Prefix
 
-	// Origins lists the pages of other hosts whose requests may have cookies, in the form of ws.Options.
-	// Any page may send requests without cookies.
+	// Origins lists the origins on other hosts whose pages may send requests with cookies, in the same format as in
+	// ws.Options. Any page may send requests without cookies.
 	Origins []string
 
 	Window  time.Duration // how far a timestamp may be from the relay's clock (5 min)
@@ -156,7 +156,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
-	// Any page may ask without cookies: nothing is then granted to a browser but what is signed.
+	// Any page may send a request without cookies, because such a request gains nothing but what its signature allows.
 	header.Set("Access-Control-Allow-Origin", "*")
 	header.Set("Access-Control-Expose-Headers", "Date, Retry-After")
 

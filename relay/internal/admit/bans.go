@@ -40,8 +40,7 @@ func (b *Ban) Active(now time.Time) bool { return b.Until.IsZero() || now.Before
 //
 //	version 1 | since i64 | until i64 | X25519 key 32 | alias realm u8 | alias name
 //
-// A relay admits nobody while there is a record that it does not understand, so
-// a further kind of ban needs another bucket.
+// A relay admits nobody while this bucket has a record that it does not understand, so a new kind of ban needs a new bucket.
 const (
 	BanBucket = "bans"
 

@@ -17,14 +17,14 @@ type claim struct {
 	standby standby.Rank
 	saving  atomic.Bool // a write of Session.unproven is due
 
-	// The flags are only ever set, so it is harmless to apply an outdated list of logins. The exception
-	// is consumes and works for a standby session; see Claims.reconcile.
+	// The flags are only ever set, so it is harmless to apply an outdated list of logins. The exceptions are the
+	// fields consumes and works of a standby session; see Claims.reconcile.
 	mu       sync.Mutex
 	decided  chan struct{} // closed when waiting ends; nil afterwards
 	attached bool          // the local router has the session
 	consumes bool
 	replaced bool
-	works    bool // a worker may have jobs
+	works    bool // the session is a worker that may get jobs
 }
 
 // decide ends the wait of a claim, or passes a change on to its session.

@@ -13,9 +13,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// Games does the work of fanout.Games across nodes. A game's set has a row for each waiting session,
-// with its address and, if it can be pinged, the time at which it was last heard. Whoever takes a row out tells
-// its node in the same transaction.
+// Games does the work of fanout.Games across nodes. A game's set has a row for each waiting session, with the
+// session's address and, if the session can be pinged, the time at which it was last heard. A node that removes a row
+// notifies the row's node in the same transaction.
 type Games struct {
 	*env
 
@@ -31,7 +31,7 @@ type player struct {
 	id       uint64       // of its row
 	told     bool         // it has had its NoticeWaiting
 	opponent *msg.Address // if it was matched before that
-	pinged   bool         // and has not answered yet
+	pinged   bool         // it was pinged, and has not answered yet
 }
 
 func newGames(e *env) *Games {
@@ -82,7 +82,7 @@ func (gs *Games) Match(s *Session, game msg.Address) error {
 	return err
 }
 
-// Answered is fanout.Games.Answered for all nodes.
+// Answered is the cluster's counterpart of fanout.Games.Answered.
 func (gs *Games) Answered(s *Session) {
 	if f := s.Member.Flusher; f.Hold() {
 		defer f.Release()

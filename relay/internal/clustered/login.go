@@ -123,7 +123,7 @@ func (all logins) hasWorkers() bool {
 	return slices.ContainsFunc(all, func(l *login) bool { return l.standby == standby.Working })
 }
 
-// hasOtherConsumer reports whether a session that is no worker may be reading the inbox.
+// hasOtherConsumer reports whether a session other than a worker may be reading the inbox.
 func (all logins) hasOtherConsumer() bool {
 	return slices.ContainsFunc(all, func(l *login) bool { return !l.secondary && l.standby != standby.Working })
 }

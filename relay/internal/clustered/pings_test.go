@@ -44,7 +44,7 @@ func TestSilentPlayerIsNotMatched(t *testing.T) {
 		bob.expect("chess with carol")
 		carol.expect("chess with bob")
 
-		// The first who answers finds only Alice, who is ahead and still silent.
+		// Dave answers first, and finds only Alice, who is ahead of him and still silent.
 		dave := b.chessPlayer("dave", waiting)
 		c.chessPlayer("erin", waiting).do(func(p *relay.Port) { p.CancelMatch(address("chess")) })
 		dave.answerPing()
@@ -65,7 +65,7 @@ func TestLateAnswerPingsTheOpponent(t *testing.T) {
 	})
 }
 
-// The rows of release 0536fc56 are those of sessions that cannot be pinged.
+// Rows that release 0536fc56 has written look like the rows of sessions that cannot be pinged.
 func TestPlayerWithoutPingsIsMatchedAtOnce(t *testing.T) {
 	everywhere(t, func(r *rig) {
 		alice := r.node().login("alice")

@@ -11,9 +11,9 @@ import (
 
 // This file moves the role between standby sessions.
 //
-// The login of a standby session is secondary unless it has the role, or is about to get it. Whoever wants the role
-// marks the holder's login as replaced and waits, as for any takeover. The holder's node then takes the role from
-// the session, and makes the login secondary instead of removing it.
+// The login of a standby session is secondary unless the session has the primary role, or is about to get it. A
+// session that wants the role marks the holder's login as replaced and waits, as for any takeover. The holder's node
+// then takes the role from the session, and makes the login secondary instead of removing it.
 //
 // Only a login's own node changes whether it is secondary, and does so under the set's local lock.
 

@@ -58,9 +58,9 @@ type Claim struct {
 	LocalOnly bool         // requires Standby; see standby.Session
 	Peer      pool.Peer    // for standby.Working
 
-	// Granted means that the servers which share the inbox have decided the claim. It replaces
-	// nobody, and the session only gets copies until it is promoted, unless Consumes is set. A worker
-	// waits for SetWorking, unless Works is set.
+	// Granted means that the servers which share the inbox have decided the claim. The session then replaces no other
+	// session. Unless Consumes is set, it gets only copies until it is promoted. Unless Works is set, a worker gets
+	// no jobs until SetWorking is called.
 	Granted, Consumes, Works bool
 
 	counted bool // against the limit on takeovers

@@ -237,7 +237,7 @@ func (b *backlogReader) deleteDelivered() {
 	}
 }
 
-// Open returns the message in an entry, with which it shares its memory.
+// Open returns the message in an entry. The message shares memory with the entry.
 func (r *Router) Open(e *inbox.Entry) (msg.Message, sendq.Meta) {
 	m := msg.Message{To: e.To, From: e.From, ID: e.ID, Form: e.Form, Flags: e.Flags, Data: e.Data}
 	if ids, ok := r.config.Extension(e.To.Realm).(idMapper); ok {

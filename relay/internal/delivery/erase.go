@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// Erase deletes all entries for a and all that is kept about its jobs. It returns the number of messages.
+// Erase deletes all entries for the address a, and everything that is stored about its jobs. It returns the number of messages.
 func (r *Router) Erase(ctx context.Context, a msg.Address) (int, error) {
 	if r.config.Inbox == nil {
 		return 0, nil

@@ -22,7 +22,7 @@ type flow struct {
 	rescan     bool   // the inbox must be read from its start again
 	leftovers  bool   // see leftovers.go
 	unread     bool   // an entry may have been stored since the inbox was last read; see Router.Wake
-	caughtUp   bool   // the consuming session has been live
+	caughtUp   bool   // the consuming session has caught up with its backlog at least once
 	cursor     uint64 // where the next reader of a shared inbox continues
 	generation uint64 // increases whenever the consuming session changes
 	inFlight   int    // puts and forwarded messages that have not ended

@@ -119,7 +119,8 @@ func (rc *recipient) deleteDelivered(seqs ...uint64) {
 // logged once, elsewhere.
 func isUnexpected(err error) bool { return err != nil && !errors.Is(err, cluster.ErrUnavailable) }
 
-// HoldsMessages reports whether the entries of a realm are messages. Others are not counted, and expire unnoticed.
+// HoldsMessages reports whether the entries of a realm are messages. Other entries are not counted, and nobody is
+// notified when they expire.
 func (r *Router) HoldsMessages(realm msg.Realm) bool {
 	return realm != poolstore.RealmFinished && (realm != r.config.LogRealm || realm == 0)
 }
@@ -146,8 +147,9 @@ func (r *Router) Purge() {
 	}
 }
 
-// CountDisplaced accounts for the entries that a put has removed, and notifies their senders. id is that of the
-// message that was put. If it has taken the place of an expired one with that ID, a notice would seem to be about itself.
+// CountDisplaced accounts for the entries that a put has removed, and notifies their senders. id is the ID of the
+// message that was put. If the message has replaced an expired entry with the same ID, no notice is sent, because the
+// sender would think that the new message had expired.
 func (r *Router) CountDisplaced(result inbox.Result, id msg.ID) {
 	r.config.Ledger.Move(ledger.Stored, ledger.DroppedEvicted, len(result.Dropped))
 	r.config.Ledger.Move(ledger.Stored, ledger.Expired, len(result.Expired))

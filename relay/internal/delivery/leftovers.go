@@ -28,7 +28,7 @@ func (rc *recipient) watchLeftovers(result inbox.Result) {
 		}
 		rc.noteLeftovers()
 		if refusalCode(result.Err) == msg.CodeInternal {
-			rc.announceKept() // or a session at another relay would never fetch it
+			rc.announceKept() // the entry may be stored, and otherwise no session at another relay would fetch it
 			rc.router.pools.Rescan(rc.addr)
 		}
 		return

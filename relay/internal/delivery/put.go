@@ -100,7 +100,9 @@ type put struct {
 func (p *put) done(result inbox.Result) {
 	rc := p.recipient
 	defer rc.release()
-	p.turn.Decide(result.Err) // a wrapper may have failed it, and delivery may be live again after this call
+	// Decide the turn here, since the failure may come from a wrapper of the store, and delivery may be live again
+	// after this call.
+	p.turn.Decide(result.Err)
 	p.receipt.Outcome = rc.router.countPut(result, p.receipt.ID, p.sender)
 	rc.endPutFrom(p.sender, result.Seq, p.ordered)
 	rc.watchLeftovers(result)
@@ -115,7 +117,7 @@ func (r *Router) countPut(result inbox.Result, id msg.ID, sender Sender) msg.Out
 	r.CountDisplaced(result, id)
 	sender.Limited(exceededLimit(result))
 	switch counts := r.config.Ledger; {
-	case errors.Is(result.Err, inbox.ErrOutOfTurn): // it will be sent again, and is no fault of the relay
+	case errors.Is(result.Err, inbox.ErrOutOfTurn): // the message will be sent again, and the relay is not at fault
 		return outOfTurn
 	case result.Err != nil:
 		return counts.Refuse(refusalCode(result.Err))
@@ -156,7 +158,8 @@ func (rc *recipient) newEntry(m *msg.Message, received time.Duration, q *Quota) 
 	return e
 }
 
-// backdate gives the entry of moved mail its first time. It follows reporting, since pushes wait from the arrival.
+// backdate sets the time of an entry that was moved from another relay to the time at which it was first accepted. It
+// must be called after reporting, since the delay of a push counts from the arrival at this relay.
 func backdate(e *inbox.Entry, m *msg.Message) {
 	if m.Accepted != nil && m.Accepted.Before(e.Stored) {
 		e.Stored = *m.Accepted

@@ -32,7 +32,7 @@ type recipient struct {
 	reader      *backlogReader  // the newest one that is running, or nil
 	wake        chan struct{}   // signals a change of flow to the running backlog reader
 	watchers    []chan struct{} // see Router.Watch
-	skipped     *skippedEntries // by the consumer; nil if there are none
+	skipped     *skippedEntries // the entries that the consumer has skipped; nil if there are none
 	duplicates  duplicateQueue
 }
 
@@ -55,9 +55,9 @@ func (rc *recipient) sessions() (consumer *Session, others []*Session) {
 // isLive reports whether messages go straight to a session. The caller holds mu.
 func (rc *recipient) isLive() bool { return rc.consumer != nil && rc.flow.phase == live }
 
-// takesNow reports whether e may go straight to a session. An ephemeral message cannot wait in the inbox, through which other
-// senders' letters may pass all the time, so it overtakes those once the session has read what waited for it.
-// The caller holds mu.
+// takesNow reports whether e may go straight to a session. An ephemeral message cannot wait in the inbox, and other
+// senders' letters may keep the inbox from ever being empty. It therefore overtakes stored letters, once the session
+// has read the backlog that it found at its login. The caller holds mu.
 func (rc *recipient) takesNow(e *envelope) bool {
 	return rc.isLive() || e.Ephemeral && rc.consumer != nil && rc.flow.caughtUp
 }
@@ -66,11 +66,13 @@ func (rc *recipient) takesNow(e *envelope) bool {
 type offerResult uint8
 
 const (
-	accepted    offerResult = iota
-	unavailable             // there is no session, or it has a backlog, is closing or is unproven; or it is out of turn
-	overflow                // its queue is full
-	unfit                   // it cannot read this message
-	storeFirst              // the message must pass through the inbox
+	accepted offerResult = iota
+	// The message cannot be delivered now: there is no session; the session has a backlog, is closing or is unproven;
+	// or the message is out of turn.
+	unavailable
+	overflow   // its queue is full
+	unfit      // it cannot read this message
+	storeFirst // the message must pass through the inbox
 )
 
 // offer queues e for the consuming session, if the order of messages allows it. The first offer of a
@@ -83,7 +85,8 @@ func (rc *recipient) offer(e *envelope) offerResult {
 		rc.mu.Lock()
 	}
 	e.offered = true
-	if !rc.takesNow(e) || e.After.Failed() { // under the lock, since that failure may be what has ended the backlog
+	// After is checked under the lock, since the predecessor's failure may be what has ended the backlog.
+	if !rc.takesNow(e) || e.After.Failed() {
 		rc.mu.Unlock()
 		return unavailable
 	}
@@ -112,7 +115,7 @@ func (rc *recipient) offer(e *envelope) offerResult {
 // sessions that want one. It reports whether a secondary session took it.
 //
 // A yielding consumer counts as secondary for a message that it does not select. If it took the message itself and
-// skipped it, later ones could overtake that. A worker counts as secondary in either role.
+// skipped it, later messages could overtake it. A worker counts as secondary in either role.
 func (rc *recipient) copyToOthers(e *envelope) (observed bool) {
 	if f := e.origin.Flusher; f.Hold() {
 		defer f.Release()

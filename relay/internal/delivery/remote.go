@@ -91,7 +91,7 @@ func (t *Ticket) Return(m *msg.Message) {
 func (t *Ticket) end(m *msg.Message, o msg.Outcome) {
 	rc := t.recipient
 	rc.router.config.Budget.AddOutbound(-t.size)
-	if o.Status != msg.Pending && !m.Turn.Failed() { // it has ended elsewhere than in the inbox
+	if o.Status != msg.Pending && !m.Turn.Failed() { // the message has ended without going to the inbox
 		m.Turn.Decide(nil)
 	}
 	rc.mu.Lock()

@@ -70,7 +70,8 @@ func (s *replacingStore) Put(ctx context.Context, e *inbox.Entry, quota inbox.Qu
 			return
 		}
 		newer := header
-		newer.Turn, newer.After = nil, nil // it has had its turn, and must not be refused once the old entry is gone
+		// The message has had its turn, and must not be refused once the old entry is gone.
+		newer.Turn, newer.After = nil, nil
 		newer.From.Name = string(saved.Next(len(header.From.Name)))
 		newer.Data = bytes.Clone(saved.Bytes())
 		s.recipient.router.CountDisplaced(result, newer.ID)

@@ -121,7 +121,7 @@ func (r *Router) Start() time.Time { return r.start }
 type Quota struct {
 	inbox.Quota
 	TTL       time.Duration // zero means unlimited
-	SealedTTL time.Duration // for sealed letters instead, unless it is zero
+	SealedTTL time.Duration // replaces TTL for sealed letters, unless it is zero
 
 	// Connected applies instead of Quota if the inbox is shared and the recipient has a session, since
 	// the inbox then also holds what would be in that session's queue.

@@ -5,11 +5,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// This file keeps the entries that a session has skipped from taking the room of those that it would read (spec inbox.md,
-// "Skipped letters").
+// This file gives an inbox extra room for the entries that its session has skipped, so that they do not crowd out the
+// entries that the session would read (spec inbox.md, "Skipped letters").
 
-// A sender's own limits rise by at most one default window, so that it stays bounded, and still feels back pressure from a
-// recipient that postpones its messages.
+// A sender's own limits rise by at most one default window, so that the sender stays bounded, and still gets back
+// pressure from a recipient that postpones its messages.
 const (
 	senderAllowanceMessages = 256
 	senderAllowanceBytes    = 8 << 20
@@ -63,8 +63,8 @@ func (s *skippedEntries) count(from msg.Address, messages int, bytes int64) {
 	}
 }
 
-// Removed must be told of the entries that leave the inbox of a, in case its session has skipped them, it has a pool,
-// or they are borrowed from another relay.
+// Removed must be called for the entries that leave the inbox of the address a. This matters if the address's session
+// has skipped the entries, if the address has a pool, or if the entries are borrowed from another relay.
 func (r *Router) Removed(a msg.Address, seqs ...uint64) {
 	if remote := r.config.Remote(); remote != nil {
 		remote.Removed(a)
@@ -91,7 +91,7 @@ func (r *Router) Removed(a msg.Address, seqs ...uint64) {
 	}
 }
 
-// quotaFor is Router.QuotaFor with room for the entries that the consumer has skipped.
+// quotaFor is like Router.QuotaFor, but adds room for the entries that the consumer has skipped.
 func (rc *recipient) quotaFor(m *msg.Message, q inbox.Quota) inbox.Quota {
 	q = rc.router.QuotaFor(m, q)
 	rc.mu.Lock()
@@ -102,7 +102,8 @@ func (rc *recipient) quotaFor(m *msg.Message, q inbox.Quota) inbox.Quota {
 	}
 	q.Messages = Raise(q.Messages, len(s.bySeq))
 	q.Bytes = Raise(q.Bytes, s.bytes)
-	q.DropOldest = false // evicting a skipped entry would make no room, so each put would evict more of them
+	// Evicting a skipped entry also takes away its extra room, so each put would evict more of them.
+	q.DropOldest = false
 
 	own := s.bySender[m.From]
 	messages := min(own.messages, senderAllowanceMessages)
@@ -112,7 +113,7 @@ func (rc *recipient) quotaFor(m *msg.Message, q inbox.Quota) inbox.Quota {
 	return q
 }
 
-// Raise adds n to a limit, unless that is absent or would overflow.
+// Raise adds n to a limit, unless the limit is zero or negative, which means none, or the sum would overflow.
 func Raise[T int | int64](limit, n T) T {
 	if limit <= 0 {
 		return limit

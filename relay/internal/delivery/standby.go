@@ -114,7 +114,7 @@ func (rc *recipient) passRole(next *Session) (finish func()) {
 // caller holds order and mu, and calls setConsumer next.
 func (rc *recipient) demote() (left []sendq.Leftover) {
 	s := rc.consumer
-	if !s.isWorker() { // which keeps its jobs
+	if !s.isWorker() { // a worker keeps its jobs
 		left = s.queue.Surrender()
 	}
 	rc.secondaries = append(rc.secondaries, s)

@@ -10,10 +10,10 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// This file connects the workers of a pool, which are standby sessions, with package pool. A worker that has the role is a
-// consumer without a backlog reader. Delivery therefore never becomes live, and every message is stored.
+// This file connects the workers of a pool, which are standby sessions, with package pool. A worker that has the primary
+// role is a consumer without a backlog reader. Delivery therefore never becomes live, and every message is stored.
 
-// Pools returns the router's pools. They must not get workers unless it has an inbox.
+// Pools returns the router's pools. No worker may join them unless the router has an inbox.
 func (r *Router) Pools() *pool.Table { return r.pools }
 
 // PoolRefuses returns the refusal of an ordinary claim for an address that has workers.
@@ -21,10 +21,10 @@ func PoolRefuses() *msg.Refusal {
 	return &msg.Refusal{Code: msg.CodeDenied, Reason: reason.HasPool}
 }
 
-// Worker returns nil unless the session is a worker. It may be called from any goroutine.
+// Worker returns the session's part in a pool, or nil if the session is not a worker. It may be called from any goroutine.
 func (s *Session) Worker() *pool.Worker { return s.worker.Load() }
 
-// isWorker may be called on nil. The caller holds the recipient's lock.
+// isWorker reports whether s is a worker. s may be nil. The caller holds the recipient's lock.
 func (s *Session) isWorker() bool { return s != nil && s.standing.standby == standby.Working }
 
 // joinPool makes s a worker, which gets no jobs yet. The caller holds mu.
@@ -33,7 +33,8 @@ func (rc *recipient) joinPool(s *Session, c *Claim) {
 	s.worker.Store(rc.router.pools.Join(rc.addr, pool.Link{Peer: c.Peer, Queue: s.queue, Flusher: s.flusher, Terms: terms}))
 }
 
-// admitWorker starts a new worker, or tells it that it must wait. The caller holds mu, and has announced its role.
+// admitWorker starts a new worker, or tells the worker that it must wait. The caller holds mu, and has announced the
+// session's role.
 func (rc *recipient) admitWorker(s *Session, c *Claim) {
 	switch {
 	case c.Granted && c.Works, !c.Granted && rc.consumer.isWorker():
@@ -43,7 +44,8 @@ func (rc *recipient) admitWorker(s *Session, c *Claim) {
 	}
 }
 
-// startWorkers is called when a worker has got the role at a server that does not share its inbox. The caller holds mu.
+// startWorkers starts all workers. It is called when a worker has got the primary role, at a server that does not
+// share its inbox. The caller holds mu.
 func (rc *recipient) startWorkers() {
 	rc.consumer.Worker().Start(rc.readerDone())
 	for _, s := range rc.secondaries {
@@ -61,7 +63,7 @@ func (rc *recipient) readerDone() <-chan struct{} {
 	return rc.reader.done
 }
 
-// SetWorking carries out what the servers that share the inbox have decided about a worker. It may be called from any goroutine.
+// SetWorking starts or ends a worker, as the servers that share the inbox have decided. It may be called from any goroutine.
 func (s *Session) SetWorking(works bool) {
 	if w := s.Worker(); works {
 		w.Start(nil)

@@ -22,7 +22,7 @@ type Games struct {
 type waiter struct {
 	member *Member
 	heard  time.Time // see Player
-	pinged bool      // and has not answered yet
+	pinged bool      // it was pinged, and has not answered yet
 }
 
 func (w *waiter) player() Player {
@@ -68,7 +68,8 @@ func (g *Games) Answered(m *Member) {
 	}
 }
 
-// pair reports whether it has found an opponent for m, and has notified both. The caller holds mu.
+// pair looks for an opponent for m, and reports whether it has found one. If so, it has notified both members. The
+// caller holds mu.
 func (g *Games) pair(m *Member, game msg.Address) bool {
 	own, self, now := m.games[game], m.Conn.Address(), time.Now()
 	isBehind := false
@@ -87,7 +88,7 @@ func (g *Games) pair(m *Member, game msg.Address) bool {
 	return false
 }
 
-// wait pings the opponents of m, and puts it at the end of the queue. The caller holds mu.
+// wait pings the opponents of m, and puts m at the end of the queue. The caller holds mu.
 func (g *Games) wait(m *Member, game msg.Address) {
 	self := m.Conn.Address()
 	for e := g.front(game); e != nil; e = e.Next() {

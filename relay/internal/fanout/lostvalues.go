@@ -8,11 +8,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// maxLostFilters is the number of filters from which lostValues covers all topics instead.
+// maxLostFilters is the number of filters at which lostValues stops listing them, and covers all topics instead.
 const maxLostFilters = 16
 
-// lostValues describes, in bounded memory, the retained values that a member's queue has dropped. It may
-// also cover some that the member has received.
+// lostValues describes, in bounded memory, the retained values that a member's queue has dropped. It may also cover
+// some values that the member has received.
 type lostValues struct {
 	filters     []msg.Address
 	first, last uint64 // the range of their serials
@@ -30,8 +30,8 @@ func (l *lostValues) add(v sendq.LostValue) {
 	}
 }
 
-// replayLost has dropped values sent to m again once its queue has drained. It may be called under any lock of this
-// package, except that of the replayQueue.
+// replayLost arranges for the retained values that m's queue has dropped to be sent again once the queue has drained.
+// It may be called under any lock of this package, except the lock of the replayQueue.
 func (t *Topics) replayLost(m *Member, lost []sendq.LostValue) {
 	q := &m.replays
 	q.mu.Lock()
@@ -48,7 +48,7 @@ func (t *Topics) replayLost(m *Member, lost []sendq.LostValue) {
 	}
 }
 
-// sendLost returns false if the connection ends.
+// sendLost sends the lost values again. It returns false if the connection ends.
 func (p replayer) sendLost(lost *lostValues) bool {
 	for _, filter := range lost.filters {
 		sp := p.member.topics.spaces.get(filter.Realm)
@@ -64,7 +64,7 @@ func (p replayer) sendLost(lost *lostValues) bool {
 	return true
 }
 
-// pushLost queues the value of a topic if it is among the lost ones. A newer value has been queued live.
+// pushLost queues the value of a topic if it is among the lost values. A newer value is skipped, because it has been queued live.
 func (p replayer) pushLost(sp *space, lost *lostValues, filter, topic string) sendq.Result {
 	lock := sp.topicLock(topic)
 	lock.Lock()
@@ -76,7 +76,8 @@ func (p replayer) pushLost(sp *space, lost *lostValues, filter, topic string) se
 	return p.pushValue(sp, topic, v)
 }
 
-// isSubscribed reports whether any subscription of the member matches a topic. Usually the given filter is one.
+// isSubscribed reports whether any subscription of the member matches a topic. It tries the given filter first, since
+// the member is usually still subscribed to it.
 func (p replayer) isSubscribed(sp *space, filter, topic string) bool {
 	if sp.tree.Has(p.member, filter) {
 		return true

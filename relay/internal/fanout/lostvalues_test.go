@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// With many filters all topics are scanned, but only the lost values of the member's own are sent.
+// With many filters all topics are scanned, but only the lost values that match the member's own filters are sent.
 func TestLostValuesOfManyFilters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		topics, alice := loadTopics(t, inbox.NewMemoryState(nil)), newPeer(t, "alice")

@@ -57,8 +57,8 @@ type Member struct {
 	Flusher *sendq.Flusher // flushes the queues that the member's calls push to
 	Limits  *Limits
 
-	// Ping asks the peer for a sign of life, and leaves the write to f. It is called like the methods of Conn. If it
-	// is nil, the member is paired without one. It may be set at any time before the first match.
+	// Ping asks the peer for a sign of life, and leaves the write to f. It is called under the same conditions as the methods of
+	// Conn. If Ping is nil, the member is paired without a sign of life. Ping may be set at any time before the first match.
 	Ping func(f *sendq.Flusher)
 
 	groups  map[*group]struct{}           // guarded by Groups.moving

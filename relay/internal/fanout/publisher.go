@@ -59,7 +59,8 @@ func (p *Publisher) push(to *Member, filter msg.Address, o *Options) {
 	}
 }
 
-// reportLosses tells a member what the last push has dropped, and has the retained values among that sent again.
+// reportLosses tells a member what the last push has dropped from its queue, and arranges for dropped retained values
+// to be sent again.
 func (p *Publisher) reportLosses(to *Member) {
 	for _, gap := range to.Queue.NewGaps() {
 		n := msg.Notice{Kind: msg.NoticeGap, Name: gap.Name}

@@ -49,8 +49,8 @@ func (q *replayQueue) remove(selected func(*replay) bool) {
 	q.replays = slices.DeleteFunc(q.replays, selected)
 }
 
-// next returns the replay in progress or, if there is none, takes the lost values. If there are none
-// either, the replayer must end.
+// next returns the replay in progress. If there is none, it takes and returns the lost values. If both results are
+// nil, the replayer must end.
 func (q *replayQueue) next() (r *replay, lost *lostValues) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -134,7 +134,7 @@ func (p replayer) send(topics []string, push func(topic string) sendq.Result) bo
 	return ctx.Err() == nil
 }
 
-// hasRoom leaves half of the queue for live messages.
+// hasRoom reports whether the replay may queue another value. It leaves half of the queue for live messages.
 func (p replayer) hasRoom() bool {
 	s := p.member.Queue.Status()
 	return s.Messages == 0 || !s.HalfFull && s.Bytes < p.member.topics.config.FlushBytes

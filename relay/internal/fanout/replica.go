@@ -42,11 +42,11 @@ func (t *Topics) Prepare(m *msg.Message, retain Retain, source netip.Prefix) ([]
 // IsResend reports whether m is among the last publications that have changed the retained value of its topic.
 func (t *Topics) IsResend(m *msg.Message) bool { return t.histories.has(m.To, t.histories.digestOf(m)) }
 
-// HistoryWrites must follow the Publish of a change to a retained value. It returns the writes that let IsResend
-// outlast the servers. own is true on the server that has prepared the change. Prepare cannot return these
-// writes, because it does not know which changes will come before its own.
+// HistoryWrites must be called after Publish has applied a change to a retained value. It returns the writes that store the
+// topic's history, so that IsResend still works after the servers have restarted. own is true on the server that has prepared
+// the change. Prepare cannot return these writes, because it does not know which changes will be applied before its own.
 func (t *Topics) HistoryWrites(topic msg.Address, own bool) []cluster.Write {
-	writes := t.histories.takeEvicted() // the servers may have evicted different ones
+	writes := t.histories.takeEvicted() // each server may have evicted different histories
 	if own {
 		writes = append(writes, t.histories.write(topic)...)
 	}

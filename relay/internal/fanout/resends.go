@@ -18,7 +18,7 @@ import (
 //
 //	version 1 | { digest 8 }...
 //
-// with the oldest digest first. It is apart from the value's record, because it outlives a cleared
+// with the oldest digest first. The history is kept apart from the value's record, because it outlives a cleared
 // value, and because the nodes of release 0536fc56 must still be able to load the values.
 const (
 	historyBucket  = "retained-ids-v1"
@@ -28,16 +28,16 @@ const (
 
 // A history has the digests of the last publications that set or cleared the retained value of a topic.
 //
-// It must not skip a publication. If a client's earlier resend were applied and its later one dropped,
-// the topic would end with the earlier value.
+// A history must not skip a publication. Otherwise a client's earlier resend could be applied while its later resend
+// is dropped, and the topic would end with the earlier value.
 type history struct{ digests []uint64 }
 
-// histories recognizes a publication that a client resends because it has no receipt, also after a
-// restart. It covers the topics that have changed last. It is safe for concurrent use.
+// histories recognizes a publication that a client resends because it has no receipt, even after the relay has
+// restarted. It covers the topics that have changed most recently. It is safe for concurrent use.
 type histories struct {
 	config *TopicsConfig
 
-	mu      sync.Mutex                        // nothing is locked under it
+	mu      sync.Mutex                        // no other lock is taken while it is held
 	byKey   *ttlcache.Cache[uint64, *history] // nothing expires
 	evicted []uint64                          // keys that must be deleted from the State
 }
@@ -83,7 +83,7 @@ func (hs *histories) has(topic msg.Address, digest uint64) bool {
 	return ok && slices.Contains(h.digests, digest)
 }
 
-// add appends a digest to the history with a key, unless the digest is zero.
+// add appends a digest to the history with the given key, unless the digest is zero.
 func (hs *histories) add(key, digest uint64) {
 	if digest == 0 {
 		return
@@ -113,7 +113,8 @@ func (hs *histories) write(topic msg.Address) []cluster.Write {
 	return []cluster.Write{{Bucket: historyBucket, Key: encodeHistoryKey(key), Value: encodeHistory(h.digests), Lazy: true}}
 }
 
-// takeEvicted returns the writes that delete the evicted histories. If they fail, the next load evicts as many.
+// takeEvicted returns the writes that delete the evicted histories. If the writes fail, the next load evicts the same
+// number of histories again.
 func (hs *histories) takeEvicted() (writes []cluster.Write) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()

@@ -33,7 +33,7 @@ func retainedText(topics *Topics, topic string) string {
 	return string(v.data)
 }
 
-// Release 0536fc56 has stored values without a history, and must be able to read the new ones.
+// Release 0536fc56 has stored values without a history, and must be able to read the values that are stored now.
 func TestValueOfReleaseGetsHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := inbox.NewMemoryState(nil)

@@ -76,7 +76,7 @@ func (r *retainedValues) change(sp *space, m *msg.Message, retain Retain, digest
 		r.set(sp, m.To.Name, v)
 	}
 	if retain == RetainClear && digest == 0 {
-		return nil // clear has persisted all that has changed
+		return nil // clear has already persisted the change, and there is no history to add to
 	}
 	r.histories.add(historyKey(m.To), digest)
 	r.persist(m.To)

@@ -27,7 +27,7 @@ type TopicsConfig struct {
 	// cannot be refused any more. State must be nil. See replica.go.
 	Shared bool
 
-	Resending msg.Realm // of the clients that resend a publication until they have its receipt
+	Resending msg.Realm // the realm whose clients resend a publication until they have its receipt
 
 	// See relay.Limits.
 	RetainedValues int
@@ -37,11 +37,11 @@ type TopicsConfig struct {
 
 // Topics holds the subscriptions and retained values of a server. It is safe for concurrent use.
 //
-// A new subscriber gets each value exactly once, either retained or live. A publication records in
-// its topic's retained value the version of the subscription tree that it was matched against, and a
-// replay skips the values whose version includes its own subscription. Both hold the topic's lock,
-// which also makes all subscribers see the same order, ending with the retained value. Topics
-// without a retained value are not locked. A value that a full queue drops is replayed; see lostvalues.go.
+// A new subscriber gets each value exactly once, either retained or live. A publication records in its topic's
+// retained value the version of the subscription tree that it was matched against, and a replay skips the values
+// whose version includes its own subscription. Publications and replays both hold the topic's lock, which also makes
+// all subscribers see the same order, ending with the retained value. Topics without a retained value are not locked.
+// A value that a full queue drops is replayed; see lostvalues.go.
 //
 // The locks are taken in this order: a topic's lock, then one of the tree, retainedValues.mu and
 // replayQueue.mu.
@@ -163,8 +163,8 @@ const (
 	RetainClear
 )
 
-// Publish sends m to the subscribers of the valid topic m.To, and returns their number. It drops the resend
-// of a change to the retained value.
+// Publish sends m to the subscribers of the valid topic m.To, and returns their number. It drops m if m is a resend
+// of an earlier change to the retained value.
 func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg.Refusal) {
 	if p.Flusher.Hold() {
 		defer p.Flusher.Release()
@@ -175,7 +175,7 @@ func (t *Topics) Publish(p *Publisher, m *msg.Message, retain Retain) (int, *msg
 		digest := t.histories.digestOf(m)
 		lock.Lock()
 		defer lock.Unlock()
-		if !t.config.Shared && t.histories.has(m.To, digest) { // a shared change has been stored already
+		if !t.config.Shared && t.histories.has(m.To, digest) { // a shared change is not dropped here, since it is already stored
 			return 0, nil
 		}
 		if refusal := t.retained.change(sp, m, retain, digest, fairshare.SourceOf(p.Conn)); refusal != nil {

@@ -213,8 +213,8 @@ func (s *valueStore) writeAll(topics map[msg.Address]struct{}) (failed []msg.Add
 	return failed, err
 }
 
-// write stores the value of a topic, and then its history. The history is read first, so that the State never
-// takes a publication for a resend without having its effect.
+// write stores the value of a topic, and then its history. The history is read first, so that the stored history
+// never lists a publication whose value is not stored. Otherwise a resend of that publication would be dropped.
 func (s *valueStore) write(topic msg.Address) error {
 	history := s.histories.write(topic)
 	if err := s.writeValue(topic); err != nil {

@@ -159,8 +159,8 @@ func (c *cleaner) clean(id fileframe.ID) error {
 	if err := c.deleteSegments(ctx, old.folderOf(id), func(blob.Segment) bool { return true }); err != nil {
 		return err
 	}
-	// These go before the record, so that the next pass repeats this after a failure. The mark goes last, since it keeps the
-	// file from being extended for as long as the time of its upload is known.
+	// The note and the mark are deleted before the record, so that the next pass repeats their deletion after a failure. The
+	// mark goes last, because it must keep the file from being extended for as long as the note gives the time of the upload.
 	for _, bucket := range []string{noteBucket, linkBucket} {
 		if err := c.deleteIfGone(ctx, bucket, id); err != nil {
 			return err
@@ -208,7 +208,7 @@ func (c *cleaner) sweepBucket(bucket string) error {
 		if err := cmp.Or(err, records.err); err != nil {
 			return err
 		}
-		if len(item.Key) != len(fileframe.ID{}) || !r.isGone() || r.stage == complete { // an expired file is left to clean
+		if len(item.Key) != len(fileframe.ID{}) || !r.isGone() || r.stage == complete { // clean handles expired files
 			continue
 		}
 		err = c.deleteIfGone(ctx, bucket, fileframe.ID([]byte(item.Key)))
@@ -219,9 +219,9 @@ func (c *cleaner) sweepBucket(bucket string) error {
 	return nil
 }
 
-// sweep deletes the segments in this relay's folder that belong to no file. A crash can leave those, and so does
-// restoring the database. In a store that may be shared, it spares those without a record: this database may be a copy, and
-// they the later files of its original.
+// sweep deletes the segments in this relay's folder that belong to no file. A crash can leave such segments behind,
+// and so does restoring the database. In a store that may be shared, sweep spares segments that have no record: this
+// database may be a copy, and the segments may belong to files that the original has stored since.
 func (c *cleaner) sweep() error {
 	ctx, cancel := context.WithTimeout(c.ctx, sweepTime)
 	defer cancel()
@@ -249,8 +249,8 @@ func (c *cleaner) sweep() error {
 	})
 }
 
-// mayBeShared reports whether a copy of the database may use the same store, as with a bucket. Memory, the State and the
-// relay's own disk, which is a blob.Gauge, belong to one database.
+// mayBeShared reports whether a copy of the database may use the same store, as is possible with a bucket. A store
+// belongs to a single database if it is in memory, in the State, or on the relay's own disk (a blob.Gauge).
 func mayBeShared(store blob.Store) bool {
 	switch store.(type) {
 	case *InState, blob.Gauge:

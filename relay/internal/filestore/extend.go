@@ -8,21 +8,23 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// Releases up to 0536fc56 kept a file for 90 days by default. With Config.Extends, such a file gets today's default.
+// Releases up to 0536fc56 kept a file for 90 days by default. Such a file is called brief. With Config.Extends, it
+// gets the current default lifetime.
 
-// uploadSlack is how far the time of a file's last segment may be from that of its completion. An upload can wait for a day, a
-// daily backup may have copied the segment, and a bucket has its own clock.
+// uploadSlack is how far the timestamp of a file's last segment may differ from the time at which the file was completed.
+// An upload can wait for a day, a daily backup may have copied the segment, and a bucket has its own clock.
 const uploadSlack = 25 * time.Hour
 
-// briefStart returns when the file was completed, if it is brief: if it expires expiry.BriefFiles after that.
+// briefStart returns when the file was completed, assuming that it is brief, which means that it expires
+// expiry.BriefFiles after its completion.
 func (r record) briefStart() time.Time { return time.Unix(r.expires, 0).Add(-expiry.BriefFiles) }
 
-// mayBeBrief tells without I/O whether extended could change a record.
+// mayBeBrief reports, without I/O, whether the method extended could change a record.
 func (t *table) mayBeBrief(r record) bool {
 	return t.config.Extends && r.stage == complete && time.Until(r.briefStart()) <= uploadSlack
 }
 
-// extended returns r with the lasting lifetime if it has the former default, and otherwise as it is.
+// extended returns r with the lifetime expiry.Lasting if r has the former default lifetime. Otherwise it returns r unchanged.
 func (t *table) extended(ctx context.Context, id fileframe.ID, r record) (record, error) {
 	if !t.mayBeBrief(r) {
 		return r, nil
@@ -38,7 +40,7 @@ func (t *table) extended(ctx context.Context, id fileframe.ID, r record) (record
 	return r, err
 }
 
-// uploadTime returns the time in a file's note, or else that of its last segment. It is zero if neither is known.
+// uploadTime returns the time in a file's note, or else the timestamp of its last segment. It is zero if neither is known.
 func (t *table) uploadTime(ctx context.Context, id fileframe.ID, r record) (time.Time, error) {
 	note, _, err := t.config.State.Get(ctx, noteBucket, string(id[:]))
 	uploaded := decodeNote(note).Time
@@ -56,7 +58,8 @@ func (t *table) uploadTime(ctx context.Context, id fileframe.ID, r record) (time
 	return uploaded, nil
 }
 
-// ExtendAll writes the records of the brief files again. Until it has, table.get extends those whose time has passed.
+// ExtendAll rewrites the records of the brief files with their extended lifetime. Until it has finished, table.get
+// extends a brief file whose old expiry has passed.
 func (k *Keeper) ExtendAll() {
 	extended, err := k.records.extendAll(k.cleaner.ctx)
 	k.cleaner.failed(err)

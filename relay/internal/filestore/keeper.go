@@ -41,7 +41,8 @@ type Config struct {
 	StoreBytes int64 // zero if it follows from the Store
 	TTL        time.Duration
 
-	// Extends says that TTL is the default for a durable store. That also applies to the files of earlier releases.
+	// Extends says that TTL is the default for a durable store. The files that earlier releases have stored then get
+	// that lifetime too.
 	Extends bool
 }
 

@@ -14,26 +14,26 @@ import (
 // linkBucket has a mark for each file that was uploaded as a link, or with a lifetime of its own.
 const linkBucket = "file-links"
 
-// The first byte of a mark. Releases up to 0536fc56 know only that of a link.
+// The first byte of a mark is its kind. Releases up to 0536fc56 know only linkMark.
 const (
 	linkMark     = 1
 	lifetimeMark = 2
 )
 
-// mark returns a mark of a complete file. A mark can outlast its file, so it
-// has the expiry, and does not fit a later file with the same id.
+// mark returns the mark for a complete file. A mark can outlast its file. It includes the file's expiry, so that it
+// does not match a later file with the same ID.
 func (r record) mark(kind byte) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kind}, uint64(r.expires))
 }
 
-// hasMark reports whether a mark of either kind is that of the file.
+// hasMark reports whether mark, which may be of either kind, belongs to this file.
 func (r record) hasMark(mark []byte) bool { return len(mark) > 0 && bytes.Equal(mark, r.mark(mark[0])) }
 
 // terms returns the lifetime of a new file in seconds, and the kind of its mark or zero. wanted is zero for the default.
 func (c *Config) terms(wanted int64, isLink bool) (ttl int64, mark byte) {
 	longest := int64((c.TTL-1)/time.Second) + 1
 	switch {
-	case isLink && wanted == 0 && c.Extends: // anybody may get a link, so it does not last unasked
+	case isLink && wanted == 0 && c.Extends: // anybody may get hold of a link, so it is brief unless the uploader asks for more
 		return int64(expiry.BriefFiles / time.Second), linkMark
 	case isLink:
 		return min(cmp.Or(wanted, longest), longest), linkMark

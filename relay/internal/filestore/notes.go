@@ -8,7 +8,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// noteBucket has a note for each file. At a public relay, only a complete file has one, which names no uploader.
+// noteBucket has a note for each file. At a public relay, only complete files have a note, and it names no uploader.
 const noteBucket = "file-uploaders"
 
 const noteVersion, noteSize = 1, 1 + 32 + 8

@@ -68,8 +68,8 @@ func (r record) isGone() bool { return !r.is(uploading) && !r.is(complete) }
 // takenFor is the longest that the id of an erased file stays taken, so that its uploader cannot put it back.
 const takenFor = 90 * 24 * time.Hour
 
-// needsCleaning reports whether the file is gone, but its segments may still be there, or its record has expired or
-// would stay for too long.
+// needsCleaning reports whether the file is gone and clean has work to do: its segments may still exist, or its
+// record has expired or would stay longer than takenFor.
 func (r record) needsCleaning() bool {
 	return r.stage != absent && r.isGone() && !(r.is(erased) && r.size == 0 && r.expires <= time.Now().Add(takenFor).Unix())
 }

@@ -26,7 +26,8 @@ func (t *table) get(ctx context.Context, id fileframe.ID) (record, error) {
 	return t.inForce(ctx, id, stored)
 }
 
-// inForce returns a stored record as it applies: a brief file does not expire while it waits for its extension.
+// inForce returns the record that is in effect for a stored record. The two differ for a brief file, which does not
+// expire while it waits for its extension.
 func (t *table) inForce(ctx context.Context, id fileframe.ID, stored record) (record, error) {
 	if !stored.isGone() {
 		return stored, nil

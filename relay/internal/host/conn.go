@@ -37,13 +37,13 @@ type Conn interface {
 	// queued. It may be called only during Receive.
 	ClaimRole() error
 
-	// PingBeforeMatches has the session paired only after a sign of life, and must precede its first Port.Match. ping is
-	// called from any goroutine, under locks, and may only reply. The session calls AnsweredMatchPing when its
-	// peer has answered. Both methods may be called only during Receive.
+	// PingBeforeMatches makes the server pair the session only after a sign of life. It must be called before the session's
+	// first Port.Match. ping is called from any goroutine and under locks, so it may do nothing but send a reply. The session
+	// calls AnsweredMatchPing when its peer has answered. Both methods may be called only during Receive.
 	PingBeforeMatches(ping func())
 	AnsweredMatchPing()
 
-	// Worker returns nil unless the session is a worker of a pool.
+	// Worker returns the session's part in a pool, or nil if the session is not a worker.
 	Worker() *pool.Worker
 
 	// Admission returns what a push subscription keeps of the session's permit.

@@ -84,10 +84,10 @@ type Server struct {
 	HasMesh      bool // relay.Server.Mesh is set
 	LimitSources bool // strangers are admitted
 
-	// Filling returns what is nearly full.
+	// Filling returns the resources that are nearly full.
 	Filling func(context.Context) []logs.Resource
 
-	SealedTTL time.Duration // the lifetime of sealed letters, or zero for that of other letters
+	SealedTTL time.Duration // the lifetime of sealed letters; if zero, the same as for other letters
 
 	// The limits of one log.
 	Entries int
@@ -97,7 +97,8 @@ type Server struct {
 	Appended, Snapshots, Reads atomic.Int64 // see relay.LogStats
 	Deletions                  atomic.Int64 // DELETE frames whose notices were stored
 
-	// The writes to logs that were refused because all room for logs was taken, or a source's share of it, or by the store itself.
+	// These count the refused writes to logs, by cause: all room for logs was taken, a source's share of it was
+	// taken, or the store itself was full.
 	RoomFull, ShareFull, StoreFull atomic.Int64
 }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
-// measuresPerLog is how often a log is measured at least on its way to its own limits. That bounds its credit.
+// measuresPerLog is the least number of times that a log is measured while it grows to its own limits. A log's credit
+// is at most that fraction of its limits.
 const measuresPerLog = 16
 
 // fullest remembers the feed that was closest to its own limits when it was measured. It is safe for concurrent use.
@@ -36,14 +37,14 @@ func (s *Space) fillOf(entries int, bytes int64) float64 {
 	return max(float64(entries)/float64(s.config.LogEntries), float64(bytes)/float64(s.config.LogBytes))
 }
 
-// HasFeedAbove reports whether a feed takes at least a fraction of its own limits. It knows only the feeds that were
-// written to through this Space.
+// HasFeedAbove reports whether a feed has reached at least the given fraction of its own limits. It knows only the
+// feeds that were written to through this Space.
 func (s *Space) HasFeedAbove(ctx context.Context, fraction float64) (bool, error) {
 	log, fill := s.fullest.get()
 	if fill < fraction {
 		return false, nil
 	}
-	entries, bytes, err := s.config.Inbox.Count(ctx, s.address(log)) // it may have been erased
+	entries, bytes, err := s.config.Inbox.Count(ctx, s.address(log)) // measure again, since the log may have been erased
 	if err != nil {
 		return false, err
 	}

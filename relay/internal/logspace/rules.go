@@ -17,8 +17,8 @@ type Priority int
 
 const (
 	Normal   Priority = iota
-	Deletion          // the notice of a deletion may exceed the limits a little
-	Removal           // a roster that removes members may go further, so that deletions cannot block it
+	Deletion          // the notice of a deletion, which may exceed the limits a little
+	Removal           // a roster that removes members; it may exceed them more, so that deletions cannot block it
 	Exempt            // no limit applies, but the source is charged
 )
 
@@ -65,7 +65,7 @@ type grant struct {
 	growth int64  // of its room
 	credit int64  // may be appended after this write without another demand
 
-	short error // if the write does not fit, the limit that is the cause
+	short error // the limit that keeps the write from fitting, or nil
 }
 
 func (r rules) decide(d demand) (g grant) {

@@ -59,7 +59,7 @@ type Space struct {
 // A credit is what may be appended to a log through this node, as long as the log's record has that much room.
 type credit struct {
 	left, overhead, recorded int64
-	entries                  int // that are left
+	entries                  int // how many entries are left
 }
 
 // New returns a Space, which reads its records when they are first needed.
@@ -112,8 +112,9 @@ func (s *Space) Cost(w Write) int64 {
 	return r.cost(w.Entries, w.Bytes)
 }
 
-// Admit finds room for a write, and calls store, which must wait for the write's commit. Meanwhile the log gets no other
-// room on any node. ctx ends only the waits before that. short is nil if the write fits, and otherwise ErrFull or ErrSourceFull.
+// Admit finds room for a write, and calls store, which must wait for the write's commit. Until store returns, no node
+// gives the log any other room. ctx cancels only the waits before store is called. short is nil if the write fits,
+// and otherwise ErrFull or ErrSourceFull.
 func (s *Space) Admit(ctx context.Context, w Write, store func(short error) error) error {
 	if s.gauge.meter == nil {
 		return store(nil)

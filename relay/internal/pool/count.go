@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	freeLosses  = 2           // after which a job runs alone, and its losses count
-	laterDelay  = time.Minute // for a job that is skipped
-	burialDelay = time.Hour   // for a dead job that has found no room
+	freeLosses  = 2           // after this many losses, a job runs alone, and further losses count as attempts
+	laterDelay  = time.Minute // the delay for a job that is skipped
+	burialDelay = time.Hour   // the delay for a job that could not be buried for lack of room
 
-	// maxLossDelay is short, because only the next worker finds out that the job has no attempts left.
+	// maxLossDelay limits the delay after a loss. It is short, because only the next worker can find out that the job
+	// has no attempts left.
 	maxLossDelay = time.Minute
 )
 
-// A count is what a job has been through. It is zero for a new one.
+// A count records a job's attempts and losses, and when the job is due. It is zero for a new job.
 type count struct {
 	due      int64 // in ms since 1970
 	attempts uint32
@@ -32,7 +33,7 @@ func (c count) postponed(now time.Time, delay time.Duration) count {
 	return c
 }
 
-// failed returns the count after a handler has failed. The job has not crashed its worker this time.
+// failed returns the count after a handler has failed. It resets the losses, since the job has not crashed its worker this time.
 func (c count) failed(now time.Time, delay time.Duration) count {
 	c.attempts++
 	c.losses = 0
@@ -50,11 +51,11 @@ func (c count) lost(now time.Time) count {
 }
 
 const (
-	formatVersion = 1 // of all that this package stores
+	formatVersion = 1 // the version of everything that this package stores
 	countSize     = 23
 )
 
-// encode returns the value in the State for a job that was stored at a time in ms.
+// encode returns the count's value in the State. stored is when the job was stored, in ms since 1970.
 func (c count) encode(stored int64) []byte {
 	b := append(make([]byte, 0, countSize), formatVersion)
 	b = binary.BigEndian.AppendUint64(b, uint64(stored))
@@ -63,7 +64,8 @@ func (c count) encode(stored int64) []byte {
 	return append(b, c.losses, byte(c.dead))
 }
 
-// decodeCount returns zero unless b is the count of a job that was stored at that time. An earlier job may have had the same ID.
+// decodeCount decodes the count of a job that was stored at the given time. It returns zero if b is malformed or has
+// another time, since b may then belong to an earlier job with the same ID.
 func decodeCount(b []byte, stored int64) count {
 	if len(b) != countSize || b[0] != formatVersion || int64(binary.BigEndian.Uint64(b[1:])) != stored {
 		return count{}

@@ -16,10 +16,10 @@ import (
 const (
 	poolNameSize = 32
 
-	// sharePeriod is for how long a source is charged for a count, once the State is nearly full.
+	// sharePeriod is how long a source is charged for a count, once the State is nearly full.
 	sharePeriod = time.Hour
 
-	// For more than fewJobs, it pays to ask first whether their pool has any counts.
+	// For more than fewJobs jobs, it is cheaper to check first whether their pool has any counts.
 	fewJobs = 4
 )
 
@@ -61,7 +61,8 @@ func (t *Table) refreshCounts(a msg.Address, jobs []*job) error {
 	})
 }
 
-// saveCounts writes the result of countOf for each job, unless the State has it. A count that finds no room is only in memory.
+// saveCounts writes the result of countOf for each job, unless the State already has that count. If there is no room
+// for a count, it is kept only in memory.
 func (d *dispatcher) saveCounts(jobs []*job, countOf func(*job) count) error {
 	t := d.table
 	var changed []*job

@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// This file keeps dead jobs. They count as stored messages.
+// This file stores and manages dead jobs, which count as stored messages.
 
 // ErrNotDead is returned for a dead job that does not exist.
 var ErrNotDead = errors.New("there is no such dead job; it may have been revived or deleted already")
@@ -40,8 +40,9 @@ func revivedEntry(a msg.Address, dead *inbox.Entry) (*inbox.Entry, poolwire.Reas
 	return &e, poolwire.Reason(dead.Data[1])
 }
 
-// move puts an entry in place of another, and returns its number. An entry with its sender and ID is replaced, since
-// that may be the source of a move in the other direction, which is about to delete it. The exception is a live repeat.
+// move puts the entry e, deletes the entry old, and returns e's number. If the destination already has an entry with
+// the same sender and ID, move replaces it, because that entry may be the source of a move in the other direction,
+// which is about to delete it. The exception is a live repeat, which stays; see isLiveRepeat.
 func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ error) {
 	config := &t.config
 	for seq == 0 {
@@ -70,12 +71,14 @@ func (t *Table) move(old, e *inbox.Entry, quota inbox.Quota) (seq uint64, _ erro
 		}
 	}
 	n, err := config.Inbox.Delete(config.Context, old.To, old.Seq)
-	config.Ledger.Move(ledger.New, ledger.Stored, 1-n) // a copy that remains, or of what has gone meanwhile
+	// If nothing was deleted, the new entry counts as an additional message: the old one either remains, or has gone meanwhile.
+	config.Ledger.Move(ledger.New, ledger.Stored, 1-n)
 	return seq, unlessPostponed(n, err)
 }
 
-// isLiveRepeat reports whether an entry that is in the way of a revived job is one that its sender has sent again. A worker at
-// another node may be running that, so it must stay. Only an Inspector shows leased entries.
+// isLiveRepeat reports whether the entry seq, which has the sender and ID of a revived job, is a copy that the sender
+// has sent again. A worker at another node may be running that copy, so it must stay. The check needs an Inspector,
+// because only an Inspector shows leased entries.
 func (t *Table) isLiveRepeat(revived *inbox.Entry, seq uint64) (bool, error) {
 	inspector, ok := inbox.As[inbox.Inspector](t.config.Inbox)
 	if !ok || revived.To.Realm == poolstore.RealmDead {
@@ -86,7 +89,7 @@ func (t *Table) isLiveRepeat(revived *inbox.Entry, seq uint64) (bool, error) {
 	return i >= 0 && all[i].Stored.UnixMilli() > revived.Stored.UnixMilli(), err
 }
 
-// deleteTwins deletes the dead jobs that have been sent again, and have now finished.
+// deleteTwins deletes each dead job whose sender has sent it again, if that new copy is among the finished jobs.
 func (t *Table) deleteTwins(a msg.Address, finished []*outcome) error {
 	if len(finished) == 0 {
 		return nil
@@ -129,7 +132,7 @@ func (t *Table) CountDead(ctx context.Context, a msg.Address) (int, error) {
 	return n, err
 }
 
-// Dead yields the dead jobs of a pool, from a number on. An error ends the loop.
+// Dead yields the dead jobs of a pool, starting at the number from. An error ends the loop.
 func (t *Table) Dead(ctx context.Context, a msg.Address, from uint64) iter.Seq2[Dead, error] {
 	return func(yield func(Dead, error) bool) {
 		for dead, err := range t.config.Inbox.Entries(ctx, poolstore.DeadOf(a), from) {
@@ -149,10 +152,10 @@ func (t *Table) Dead(ctx context.Context, a msg.Address, from uint64) iter.Seq2[
 	}
 }
 
-// A DeadName names a dead job. Its number alone could be that of another one after a restart.
+// A DeadName names a dead job. The number alone is not enough, because it could belong to another job after a restart.
 type DeadName struct {
 	Seq  uint64
-	From [32]byte // zero if the sender is no key
+	From [32]byte // zero if the sender's address is not a key
 	ID   msg.ID
 }
 
@@ -181,7 +184,8 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	if err != nil {
 		return err
 	}
-	err = t.config.State.Delete(ctx, poolstore.CountsBucket, countKey(a, newJob(revived).key)) // in case its burial has failed to
+	// Delete the job's count, in case its burial has failed to do so.
+	err = t.config.State.Delete(ctx, poolstore.CountsBucket, countKey(a, newJob(revived).key))
 	if err != nil {
 		return err
 	}
@@ -197,8 +201,8 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	return err
 }
 
-// DeleteDead deletes a dead job. One that has used up its attempts counts as discarded from then on, since a repeat
-// may be on its way. Any other can be sealed again.
+// DeleteDead deletes a dead job. A job that has used up its attempts is remembered as discarded, since its sender may
+// be sending it again. A job that is dead for another reason is not remembered, because its sender can seal it again.
 func (t *Table) DeleteDead(ctx context.Context, a msg.Address, name DeadName) error {
 	dead, _, err := t.findDead(a, name)
 	if err != nil {
@@ -226,7 +230,7 @@ func (t *Table) announce(a msg.Address, seqs []uint64) {
 	if t.config.Member == nil {
 		return
 	}
-	if member, err := t.config.Member(); err == nil { // otherwise all nodes read their inboxes again
+	if member, err := t.config.Member(); err == nil { // without a membership, all nodes will read their inboxes again anyway
 		member.Announce(a, seqs, false)
 	}
 }

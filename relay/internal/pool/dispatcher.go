@@ -9,7 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// A dispatcher is a pool on one server. It ends after its last worker, and takes no new one then.
+// A dispatcher runs one pool on one server. It ends after its last worker has left, and accepts no new worker from then on.
 type dispatcher struct {
 	table   *Table
 	address msg.Address
@@ -26,7 +26,7 @@ type dispatcher struct {
 	mu         sync.Mutex
 	index      *index
 	workers    []*Worker
-	draining   *Worker     // gets no jobs until it can take one that runs alone; may be nil
+	draining   *Worker     // gets no jobs until it is idle and can take a job that runs alone; may be nil
 	timer      *time.Timer // for the next postponed job
 	timerDue   time.Time   // zero while the timer is stopped
 	mustRescan bool
@@ -78,7 +78,7 @@ func (d *dispatcher) leave(w *Worker) {
 
 func (d *dispatcher) isStarted() bool { return isClosed(d.started) }
 
-// run returns when the dispatcher is deserted, and has settled all jobs.
+// run runs the indexer and the settler. It returns when the dispatcher is deserted and has settled all jobs.
 func (d *dispatcher) run() {
 	select {
 	case <-d.started:
@@ -141,7 +141,8 @@ func (d *dispatcher) retryBurial() {
 	d.changed()
 }
 
-// batchBytes ends the jobs that a feeder reads at once. They count against no budget until they are in the worker's queue.
+// batchBytes limits the size of the jobs that a feeder reads at once. A limit is needed because the jobs count
+// against no budget until they are in the worker's queue.
 const batchBytes = 512 << 10
 
 // pick takes the jobs that w should get now. The caller holds mu.
@@ -166,7 +167,7 @@ func (d *dispatcher) pick(w *Worker) (jobs []*job) {
 			return nil
 		}
 	}
-	share := 1 + d.index.due/len(d.workers) // which leaves jobs for the others that have been woken
+	share := 1 + d.index.due/len(d.workers) // leaves jobs for the other workers that have been woken
 	bytes := w.bytes
 	for len(jobs) < min(room, share) && bytes-w.bytes < batchBytes {
 		j := d.index.next()
@@ -180,7 +181,8 @@ func (d *dispatcher) pick(w *Worker) (jobs []*job) {
 	return jobs
 }
 
-// persist calls the stores until that succeeds. It returns false if the server shuts down or loses its cluster first.
+// persist repeats call, which uses the stores, until it succeeds. It returns false if the server shuts down or loses
+// its cluster first.
 func (d *dispatcher) persist(call func() error) bool {
 	config := &d.table.config
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second, Jitter: retry.HalfJitter}

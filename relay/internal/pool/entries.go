@@ -12,10 +12,10 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// This file has the ways in which a pool uses the inbox store.
+// This file contains the pool's helpers for using the inbox store.
 
-// readEach calls found for each of the entries with the given, sorted numbers that is visible. It reads on while they are
-// neighbours, and otherwise begins anew.
+// readEach calls found for each visible entry whose number is in seqs, which must be sorted. It reads consecutive
+// entries in one pass, and starts a new pass when it meets an entry that is not wanted.
 func (t *Table) readEach(a msg.Address, seqs []uint64, found func(*inbox.Entry)) error {
 	for len(seqs) > 0 {
 		isAtEnd := true
@@ -41,7 +41,7 @@ func (t *Table) readEach(a msg.Address, seqs []uint64, found func(*inbox.Entry))
 	return nil
 }
 
-// readOne returns nil if the entry is not visible.
+// readOne returns the entry with the number seq, or nil if that entry is not visible.
 func (t *Table) readOne(a msg.Address, seq uint64) (found *inbox.Entry, err error) {
 	err = t.readEach(a, []uint64{seq}, func(e *inbox.Entry) { found = e })
 	return found, err
@@ -72,8 +72,8 @@ func (t *Table) putAll(entries []*inbox.Entry, quota inbox.Quota) []inbox.Result
 	return results
 }
 
-// probe looks up senders and IDs in an inbox, by putting entries that cannot fit. A result has Repeat set if there is
-// such an entry.
+// probe finds out which of the keys have an entry in an inbox. It does so by putting entries with those senders and
+// IDs under a quota that they cannot fit. A result has Repeat set if the inbox has an entry with that key.
 func (t *Table) probe(a msg.Address, keys []jobKey) ([]inbox.Result, error) {
 	data, now := []byte{0, 0}, time.Now()
 	entries := make([]*inbox.Entry, len(keys))

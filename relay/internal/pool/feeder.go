@@ -10,18 +10,18 @@ import (
 
 // This file brings jobs from the index to a worker's queue.
 
-// leaseTime stands for no limit.
+// leaseTime is long enough that a lease never expires.
 const leaseTime = 100 * 365 * 24 * time.Hour
 
-// A handover is a job that a feeder has taken. Its entry is nil if that is gone, or another node has leased it.
+// A handover is a job that a feeder has taken. Its entry field is nil if the entry is gone, or another node has leased it.
 type handover struct {
 	*job
-	mark    mark // nil unless it repeats a finished job
+	mark    mark // nil unless the job repeats a finished job
 	message msg.Message
 	meta    sendq.Meta
 }
 
-// feed returns when the worker is closed.
+// feed passes jobs to the worker until the worker is closed.
 func (w *Worker) feed() {
 	d := w.dispatcher
 	for {
@@ -51,7 +51,7 @@ func (w *Worker) feed() {
 	}
 }
 
-// await waits for jobs, and says whether that is one which runs alone. It returns nil if the worker is closed.
+// await waits for jobs. alone reports that the result is a single job that runs alone. jobs is nil if the worker is closed.
 func (w *Worker) await() (jobs []*job, alone bool) {
 	d := w.dispatcher
 	for {
@@ -66,7 +66,7 @@ func (w *Worker) await() (jobs []*job, alone bool) {
 	}
 }
 
-// prepare reads all that the stores have about the jobs, and leases them in a cluster. Its result is that of persist.
+// prepare reads all that the stores have about the jobs, and leases them in a cluster. It returns false if persist gives up.
 func (d *dispatcher) prepare(handovers []*handover) bool {
 	t := d.table
 	if !d.persist(func() error { return t.readJobs(d.address, handovers) }) {
@@ -82,7 +82,7 @@ func (d *dispatcher) prepare(handovers []*handover) bool {
 	return d.persist(func() error { return t.findMarks(d.address, found) })
 }
 
-// lease drops the entries that another node has been quicker to lease.
+// lease leases the jobs' entries, and drops the entries that another node has leased first.
 func (d *dispatcher) lease(handovers []*handover) error {
 	var seqs []uint64
 	for _, h := range present(handovers) {
@@ -111,7 +111,7 @@ func (d *dispatcher) lease(handovers []*handover) error {
 	return nil
 }
 
-// withhold returns the outcome of a job that the worker must not get.
+// withhold reports whether the worker must not get a job, and if so returns the job's outcome.
 func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
 	if h.entry == nil {
 		return outcome{job: h.job, fate: isGone}, true
@@ -121,7 +121,7 @@ func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
 	case h.mark.proof() != nil:
 		return outcome{job: h.job, fate: isDeleted, id: h.message.ID, mark: h.mark}, true
 	case h.count.dead != 0:
-	case h.message.ID == msg.ID{}: // no worker could answer it
+	case h.message.ID == msg.ID{}: // no worker could answer a job without an ID
 		h.count.dead = poolwire.Unreadable
 	case !w.link.Queue.Fits(&h.message):
 		h.count.dead = poolwire.TooLarge
@@ -133,8 +133,8 @@ func (w *Worker) withhold(h *handover, alone bool) (_ outcome, withheld bool) {
 	return outcome{job: h.job, fate: isDead}, true
 }
 
-// presumeLost records the loss of jobs in advance, if they may crash this process. Any job that is older than the server may
-// have crashed its predecessor, which could not count that.
+// presumeLost records a loss in advance for the jobs that may crash this process. These include every job that is
+// older than the server: the job may have crashed the previous server process, which could then not count the loss.
 func (d *dispatcher) presumeLost(handovers []*handover) error {
 	now := time.Now()
 	var suspects []*job
@@ -173,7 +173,9 @@ func (w *Worker) assign(h *handover) bool {
 	key := messageKey{h.message.From, h.message.ID}
 	switch {
 	case w.window == 0:
-	case w.jobs[key] != nil: // one of the two is forged, and the peer's answers could not tell them apart
+	case w.jobs[key] != nil:
+		// The worker has a job with the same sender and ID. One of the two is forged, and the peer's answers could
+		// not tell them apart.
 		h.count = h.count.postponed(time.Now(), time.Second)
 	default:
 		h.handed = time.Now()
@@ -192,7 +194,7 @@ type sender struct {
 	needsFlush bool
 }
 
-// push calls f until the queue has had room, or the worker is closed.
+// push calls f until the queue accepts the push, or the worker is closed.
 func (s *sender) push(f func() sendq.Result) {
 	w := s.worker
 	for {

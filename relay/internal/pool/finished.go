@@ -11,23 +11,25 @@ import (
 
 // This file remembers finished jobs.
 
-// How many finished jobs a pool remembers. They give way to messages once the store is nearly full.
+// A pool remembers up to maxFinished finished jobs. Once the store is fuller than crowdedFraction, it remembers only
+// crowdedFinished, to leave room for messages.
 const (
 	maxFinished     = 1 << 16
 	crowdedFinished = 1 << 13
 	crowdedFraction = 0.8
 )
 
-// resendTime is for how long clients send a letter again. A finished job is remembered for no less, however soon letters expire.
+// resendTime is how long clients keep resending a letter. A finished job is remembered for at least this long, even
+// if letters expire sooner.
 const resendTime = 7 * 24 * time.Hour
 
-// A mark is the data of an entry in that inbox.
+// A mark is the data of an entry in a pool's inbox of finished jobs.
 type mark []byte
 
-// newMark returns the mark of a job that was acknowledged with a proof, or discarded if that is empty.
+// newMark returns the mark of a job that was acknowledged with the given proof. An empty proof means that the job was discarded.
 func newMark(proof []byte) mark { return append(mark{formatVersion}, proof...) }
 
-// proof returns nil if there is none.
+// proof returns the proof in the mark, or nil if there is none.
 func (m mark) proof() []byte {
 	if len(m) <= 1 || m[0] != formatVersion {
 		return nil
@@ -35,7 +37,7 @@ func (m mark) proof() []byte {
 	return m[1:]
 }
 
-// findMarks looks up which of the jobs repeat finished ones.
+// findMarks looks up which of the jobs repeat finished jobs, and sets their marks.
 func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
 	keys := make([]jobKey, len(handovers))
 	for i, h := range handovers {
@@ -60,7 +62,7 @@ func (t *Table) findMarks(a msg.Address, handovers []*handover) error {
 	return nil
 }
 
-// forgetDiscard deletes the mark of a job, if it has one that says it was discarded.
+// forgetDiscard deletes the mark of a job, if the mark says that the job was discarded.
 func (t *Table) forgetDiscard(a msg.Address, key jobKey) error {
 	to := poolstore.FinishedOf(a)
 	results, err := t.probe(to, []jobKey{key})
@@ -74,7 +76,7 @@ func (t *Table) forgetDiscard(a msg.Address, key jobKey) error {
 	return unlessPostponed(t.config.Inbox.Delete(t.config.Context, to, e.Seq))
 }
 
-// putMarks remembers jobs, and returns those for which the store has no room.
+// putMarks stores the marks of finished jobs, and returns the jobs for whose marks the store has no room.
 func (d *dispatcher) putMarks(finished []*outcome) (refused []*outcome, failure error) {
 	if len(finished) == 0 {
 		return nil, nil

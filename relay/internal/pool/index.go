@@ -9,11 +9,11 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// A jobKey is what the repeats of an entry have in common.
+// A jobKey identifies a job. An entry and its repeats have the same jobKey.
 type jobKey struct {
 	from msg.Address
 	id   msg.ID
-	seq  uint64 // zero unless id is
+	seq  uint64 // used only if id is zero
 }
 
 // A job is an entry of the inbox.
@@ -23,13 +23,13 @@ type job struct {
 	size   int
 	stored int64 // in ms since 1970
 	count  count
-	saved  count        // what the State has
-	entry  *inbox.Entry // may be nil until it is taken; a leased one cannot be read again
+	saved  count        // the count that the State has
+	entry  *inbox.Entry // may be nil until the job is taken; kept because a leased entry cannot be read again
 
 	// These are guarded by the dispatcher's lock.
 	taken    bool
-	doubtful bool          // a pass over the inbox has begun, and has not found it yet
-	seen     *job          // the entry with its key that the indexer has found while it was taken
+	doubtful bool          // the current pass over the inbox has not found the job yet
+	seen     *job          // an entry with the same key that the indexer found while the job was taken
 	handed   time.Time     // when its worker got it
 	element  *list.Element // while it is due
 	place    int           // in index.later, while it is postponed
@@ -76,7 +76,8 @@ func newIndex() *index {
 	return &index{bySeq: make(map[uint64]*job), byKey: make(map[jobKey]*job), lanes: make(map[msg.Address]*lane)}
 }
 
-// see adds a job that was found in the inbox. With trustCount, its count replaces that of the same entry in the index.
+// see adds a job that was found in the inbox. If the index already has the entry and trustCount is set, the count of
+// found replaces the count in the index.
 func (x *index) see(found *job, trustCount bool, now time.Time) {
 	known := x.byKey[found.key]
 	switch {
@@ -117,7 +118,7 @@ func (x *index) enqueue(j *job) {
 	x.due++
 }
 
-// dequeue removes a job that is not taken from where it waits.
+// dequeue removes a job that is not taken from the lane, list or heap in which it waits.
 func (x *index) dequeue(j *job) {
 	element := j.element
 	j.element = nil
@@ -152,7 +153,7 @@ func (x *index) forget(seq uint64) {
 	}
 }
 
-// ripen queues the postponed jobs whose time has come. It returns that of the next one, or zero.
+// ripen queues the postponed jobs whose time has come. It returns the time at which the next postponed job is due, or zero.
 func (x *index) ripen(now time.Time) (next time.Time) {
 	for len(x.later) > 0 {
 		j := x.later[0]
@@ -165,7 +166,7 @@ func (x *index) ripen(now time.Time) (next time.Time) {
 	return time.Time{}
 }
 
-// hastenBurial makes one of the dead jobs due that wait for room.
+// hastenBurial picks one dead job that is waiting for room, if there is any, and makes it due now.
 func (x *index) hastenBurial() {
 	for _, j := range x.later {
 		if j.count.dead != 0 {
@@ -202,7 +203,8 @@ func (x *index) take(j *job) {
 	}
 }
 
-// end is called for a taken job. If its entry was found in the meantime, that is looked at again in any case.
+// end removes a taken job from the index, or queues it again if again is set. If the indexer has found an entry with
+// the job's key in the meantime, that entry is queued in any case.
 func (x *index) end(j *job, again bool, now time.Time) {
 	x.remove(j)
 	seen := j.seen
@@ -217,7 +219,8 @@ func (x *index) end(j *job, again bool, now time.Time) {
 	}
 }
 
-// beginPass is called before the whole inbox is read, and endPass afterwards. That forgets the waiting jobs which are not there.
+// beginPass is called before the whole inbox is read, and endPass afterwards. endPass forgets the waiting jobs that
+// the pass has not found.
 func (x *index) beginPass() {
 	for _, j := range x.bySeq {
 		j.doubtful = !j.taken

@@ -14,11 +14,12 @@ const (
 	// indexBatch is how many entries are added at a time. Workers begin before a long inbox has been read to its end.
 	indexBatch = 1024
 
-	// maxGrowth is by how many jobs the index may grow before the inbox is read again. That bounds the jobs which
-	// have expired or were erased on another node.
+	// maxGrowth is how many jobs can be added to the index before the whole inbox is read again. This bounds the
+	// number of stale jobs in the index, which have expired or were erased on another node.
 	maxGrowth = 1 << 16
 
-	// In a cluster, a small index keeps small entries. Their lease shows that they still exist, which saves reading them again.
+	// In a cluster, an index of up to maxKeptJobs jobs keeps entries of up to maxKeptSize bytes in memory. Leasing an
+	// entry shows that it still exists, so it need not be read again.
 	maxKeptJobs = 2048
 	maxKeptSize = 1024
 )
@@ -112,7 +113,7 @@ func (x *indexer) readChanges(released []uint64) error {
 	return x.readOn(nil)
 }
 
-// readOn indexes the entries from the cursor on. counts has their values in the State, unless they are new.
+// readOn indexes the entries from the cursor on. counts holds their counts from the State, and is empty if the entries are new.
 func (x *indexer) readOn(counts map[string][]byte) error {
 	config := &x.table.config
 	var jobs []*job
@@ -146,7 +147,7 @@ func (x *indexer) see(jobs []*job) {
 		if x.member == nil || len(x.index.bySeq) >= maxKeptJobs {
 			j.entry = nil
 		}
-		// A single server has the latest counts in memory.
+		// Counts from the State are trusted only in a cluster, since a single server has the latest counts in memory.
 		x.index.see(j, x.member != nil && j.count != count{}, now)
 	}
 	x.changed()

@@ -9,31 +9,31 @@ import (
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// This file writes what has become of jobs.
+// This file writes the outcomes of jobs to the stores.
 
 type fate uint8
 
 const (
 	isGone     fate = iota // this server does not have the entry
-	runsAgain              // when its count says so
-	isFinished             // it is remembered, and then deleted
+	runsAgain              // the job runs again when its count says that it is due
+	isFinished             // the job is remembered as finished, and then deleted
 	isDeleted
-	isDead  // it must be moved
-	isMoved // it has been, and has left the inbox
+	isDead  // the job must be moved to the dead jobs
+	isMoved // the job has been moved to the dead jobs, and has left the inbox
 )
 
 // An outcome is what has become of a taken job.
 type outcome struct {
 	job     *job
 	fate    fate
-	mark    mark          // if it has a proof, the sender gets that
-	id      msg.ID        // of the message, for that notice
-	written chan struct{} // to be closed; may be nil
+	mark    mark          // if the mark has a proof, the sender gets a notice with that proof
+	id      msg.ID        // the message's ID, for that notice
+	written chan struct{} // closed when the outcome has been written; may be nil
 }
 
 // report passes a job to the settler. The caller holds mu.
 func (d *dispatcher) report(o outcome) {
-	if o.fate != isDead { // the settler may be far behind
+	if o.fate != isDead { // free the entry now, since the settler may be far behind
 		o.job.entry = nil
 	}
 	d.outcomes = append(d.outcomes, o)
@@ -64,7 +64,8 @@ func (d *dispatcher) runSettler() {
 	}
 }
 
-// write has the result of persist. If that is false, whoever reads the inbox next finds the jobs.
+// write writes a batch of outcomes to the stores. It returns false if persist gives up. The jobs then stay in the
+// inbox, where its next reader finds them.
 func (d *dispatcher) write(batch []outcome) bool {
 	var finished []*outcome
 	var deleted, released []uint64
@@ -91,7 +92,8 @@ func (d *dispatcher) write(batch []outcome) bool {
 		counted = append(counted, o.job)
 	}
 
-	// A full store refuses marks, and gets room only if the jobs are deleted.
+	// A full store refuses marks, and gets room only when the jobs are deleted. Refused marks are therefore tried
+	// again afterwards.
 	var refused []*outcome
 	remember := func() (err error) {
 		refused, err = d.putMarks(finished)
@@ -108,15 +110,17 @@ func (d *dispatcher) write(batch []outcome) bool {
 	return d.persist(save) && d.persist(func() error { return d.release(released) })
 }
 
-// bury moves a job to the dead ones, or postpones that if they have no room.
+// bury moves a job to the pool's dead jobs, or postpones the move if there is no room for it.
 func (d *dispatcher) bury(o *outcome) error {
 	t, j, e := d.table, o.job, o.job.entry
-	if j.key.id != (msg.ID{}) { // so a worker may have had it, while it was erased or replaced
+	if j.key.id != (msg.ID{}) { // a worker may have had the job, and its entry may have been erased or replaced meanwhile
 		found, err := t.probe(d.address, []jobKey{j.key})
 		if err != nil {
 			return err
 		}
-		if r := found[0]; errors.Is(r.Err, inbox.ErrInboxFull) || r.Repeat && r.Seq != j.seq { // a full store may not have looked
+		// Only ErrInboxFull shows that the entry is gone. A store that is full may refuse the probe without looking
+		// for the entry.
+		if r := found[0]; errors.Is(r.Err, inbox.ErrInboxFull) || r.Repeat && r.Seq != j.seq {
 			o.fate = isGone
 			return nil
 		}

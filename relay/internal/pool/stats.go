@@ -28,7 +28,7 @@ func (t *Table) Stats(ctx context.Context) (Stats, error) {
 	deserted := slices.Clone(t.deserted)
 	t.mu.RUnlock()
 	for _, a := range deserted {
-		if t.config.Router.HasReceiver(a) { // it is no pool at present
+		if t.config.Router.HasReceiver(a) { // the address is not a deserted pool at present
 			continue
 		}
 		n, _, err := t.config.Inbox.Count(ctx, a)

@@ -6,10 +6,11 @@
 //   - Each worker's feeder takes jobs from the index, reads them again, and queues them for the peer.
 //   - The settler writes what has become of jobs to the stores, in batches, and then forgets them or returns them to the index.
 //
-// A job is "taken" from when a feeder has picked it until the settler is done with it. Only its current owner uses it meanwhile.
+// A job is "taken" from when a feeder has picked it until the settler is done with it. During that time, only the
+// goroutine that currently owns the job uses it.
 //
 // The locks are taken in the order Table.mu, dispatcher.mu. Both may be taken under the locks of delivery, so nothing
-// outside this package is called while they are held.
+// outside this package, except the task group, is called while they are held.
 package pool
 
 import (
@@ -55,11 +56,11 @@ type Router interface {
 	CountDisplaced(inbox.Result, msg.ID)
 }
 
-// A Member is one membership of a node. Its leases end with it.
+// A Member is one membership of a node. The node's leases end when the membership does.
 type Member interface {
 	Err() error
 
-	// Announce has the other nodes call Table.Removed if the entries are leased, and otherwise Table.Released.
+	// Announce makes the other nodes call Table.Removed if leased is true, and otherwise Table.Released.
 	Announce(a msg.Address, seqs []uint64, leased bool)
 }
 
@@ -73,7 +74,7 @@ type Table struct {
 
 	mu          sync.RWMutex
 	dispatchers map[msg.Address]*dispatcher // the latest of each address
-	deserted    []msg.Address               // the pools that have had one, oldest first
+	deserted    []msg.Address               // the pools that have lost their last worker, oldest first
 }
 
 // New returns a table without pools.
@@ -81,7 +82,7 @@ func New(config Config) *Table {
 	return &Table{config: config, started: time.Now().UnixMilli(), dispatchers: make(map[msg.Address]*dispatcher)}
 }
 
-// Join adds a worker to the pool of an address. The caller must close it.
+// Join adds a worker to the pool of an address. The caller must close the worker.
 func (t *Table) Join(a msg.Address, link Link) *Worker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -127,7 +128,7 @@ func (t *Table) list() []*dispatcher {
 	return slices.Collect(maps.Values(t.dispatchers))
 }
 
-// Rescan has the pool of an address, if any, read its inbox again.
+// Rescan makes the pool of an address, if there is one, read its inbox again.
 func (t *Table) Rescan(a msg.Address) {
 	if d := t.find(a); d != nil {
 		d.rescan()
@@ -148,7 +149,7 @@ func (t *Table) Removed(a msg.Address, seqs []uint64) {
 	}
 }
 
-// Released reports that entries can be read again. Without any, it reports room for a dead job.
+// Released reports that entries can be read again. If seqs is empty, it reports instead that there is room for a dead job.
 func (t *Table) Released(a msg.Address, seqs []uint64) {
 	switch d := t.find(a); {
 	case d != nil && len(seqs) == 0:

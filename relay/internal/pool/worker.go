@@ -12,7 +12,7 @@ import (
 
 // A Peer is a dialect's session that can be a worker. Its methods return binary messages, and are called from any goroutine.
 type Peer interface {
-	// AnnounceJob returns what precedes a job that has been tried before, or that repeats a discarded one.
+	// AnnounceJob returns the message that precedes a job if the job has been tried before, or repeats a discarded job.
 	AnnounceJob(from msg.Address, id msg.ID, attempt uint32, discarded bool) []byte
 
 	// AnnounceWait returns the notice that another session is reading the inbox.
@@ -30,8 +30,8 @@ type Link struct {
 // Terms limit what a pool stores.
 type Terms struct {
 	Quota  inbox.Quota   // for dead jobs
-	TTL    time.Duration // of finished jobs; zero means unlimited
-	Source netip.Prefix  // is charged for counts
+	TTL    time.Duration // how long finished jobs are remembered; zero means unlimited
+	Source netip.Prefix  // the source that is charged for the counts in the State
 }
 
 type messageKey struct {
@@ -47,8 +47,8 @@ type Worker struct {
 
 	// These are guarded by the dispatcher's lock.
 	window  int
-	jobs    map[messageKey]*job // that the peer has not answered
-	bytes   int                 // of jobs
+	jobs    map[messageKey]*job // the jobs that the peer has not answered
+	bytes   int                 // the total size of jobs
 	isAlone bool                // the job that it got last must run alone
 	started bool
 	leaving bool
@@ -63,7 +63,7 @@ func (w *Worker) room() int {
 	return max(w.window-len(w.jobs), 0)
 }
 
-// Start lets the worker have jobs, once formerDone is closed. That may be nil. Further calls do nothing.
+// Start lets the worker have jobs once formerDone is closed, or at once if formerDone is nil. Further calls do nothing.
 func (w *Worker) Start(formerDone <-chan struct{}) {
 	d := w.dispatcher
 	d.mu.Lock()
@@ -94,7 +94,7 @@ func (w *Worker) Take(window uint32) {
 	}
 }
 
-// Leave gives the worker no more jobs, and makes Close count no losses.
+// Leave stops giving jobs to the worker. A later Close then does not count the worker's jobs as lost.
 func (w *Worker) Leave() {
 	d := w.dispatcher
 	d.mu.Lock()
@@ -123,7 +123,7 @@ func (w *Worker) Close() {
 	signal(w.wake)
 }
 
-// Acknowledge finishes a job. Without a proof, it only deletes it.
+// Acknowledge finishes a job. Without a proof, the job is deleted but not remembered as finished.
 func (w *Worker) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
 	w.answer(from, id, func(*job) outcome {
 		if len(proof) == 0 {
@@ -133,7 +133,7 @@ func (w *Worker) Acknowledge(from msg.Address, id msg.ID, proof []byte) {
 	})
 }
 
-// Discard finishes a job that was not done.
+// Discard finishes a job that the worker has discarded instead of running it successfully.
 func (w *Worker) Discard(from msg.Address, id msg.ID) {
 	w.answer(from, id, func(*job) outcome { return outcome{fate: isFinished, mark: newMark(nil)} })
 }
@@ -159,7 +159,7 @@ func (w *Worker) Fail(from msg.Address, id msg.ID, delay time.Duration) {
 	})
 }
 
-// Bury makes a job a dead one. The channel is closed when that has been written.
+// Bury moves a job to the dead jobs. The channel is closed when the outcome has been written.
 func (w *Worker) Bury(from msg.Address, id msg.ID, reason poolwire.Reason) <-chan struct{} {
 	written := make(chan struct{})
 	known := w.answer(from, id, func(j *job) outcome {

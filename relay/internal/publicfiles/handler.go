@@ -113,7 +113,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // serve answers a request, unless it returns an error.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
-	if !h.origins.AdmitCookie(r) { // the policy may go by a login
+	if !h.origins.AdmitCookie(r) { // the policy may decide by a cookie's login
 		return errCookie
 	}
 	ctx, outsiders, remote := r.Context(), h.files.Outsiders, h.remoteOf(r)

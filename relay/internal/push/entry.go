@@ -24,7 +24,7 @@ type Device = [16]byte
 // A Source is the pseudonym of a network address. Zero has no limit of its own.
 type Source = [8]byte
 
-// The states of a record. Any other, such as "suspended", counts as none.
+// The states of a record. Any other value, such as "suspended", is treated like no state.
 const (
 	gone     = "gone"     // its pushes wait until it has another endpoint
 	silenced = "silenced" // by another device of the key; nothing waits for it
@@ -62,7 +62,8 @@ func (r *record) isSilenced() bool { return r != nil && r.State == silenced }
 // any session of the key renews it.
 func (r *record) getsEntries() bool { return r.Slot == 0 || r.Admission == nil || !r.Admission.NoLogs }
 
-// A place names one of the two entries that a key can have. The named one has the subscriptions of its devices.
+// A place names one of the two entries that a key can have. The named entry has the subscriptions of the key's
+// devices, and the other entry has the subscription that names no device.
 type place struct {
 	key   Key
 	named bool

@@ -97,7 +97,7 @@ func (s *Scheduler) holder(key Key, r *record) Session {
 			primary = nil
 		}
 	}
-	// A client that names no device has no standby session.
+	// The subscription that names no device never belongs to a standby session.
 	if r.Slot == 0 && primary != nil && !primary.IsStandby() {
 		return primary
 	}

@@ -39,7 +39,7 @@ func (f Filter) selects(s summary) bool {
 	return isFromSource && isNew
 }
 
-// EraseUnused deletes the records of the keys that have not logged in for a time. A dry run only adds them up.
+// EraseUnused deletes the records of the keys that have not logged in for the duration d. A dry run only counts them.
 func (t *Table) EraseUnused(ctx context.Context, d time.Duration, dryRun bool) (Usage, error) {
 	unused, _ := t.ledger.due(d)
 	return t.eraseUnused(ctx, unused, d, dryRun)

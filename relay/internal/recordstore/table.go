@@ -251,7 +251,7 @@ func (t *Table) Sweep(ctx context.Context, lifetime time.Duration) error {
 	return err
 }
 
-// eraseUnused deletes the records of those keys that still have not logged in for lifetime. A dry run only adds them up.
+// eraseUnused deletes the records of those keys that still have not logged in for lifetime. A dry run only counts them.
 func (t *Table) eraseUnused(ctx context.Context, keys []Key, lifetime time.Duration, dryRun bool) (erased Usage, err error) {
 	for _, key := range keys {
 		err := t.withIndex(ctx, key, func(ctx context.Context, x *index) error {
@@ -264,7 +264,7 @@ func (t *Table) eraseUnused(ctx context.Context, keys []Key, lifetime time.Durat
 					return err
 				}
 			}
-			if len(x.Records) > 0 { // or another node has erased them
+			if len(x.Records) > 0 { // otherwise another node has already erased them
 				erased = Usage{Keys: erased.Keys + 1, Bytes: erased.Bytes + s.cost}
 			}
 			return nil

@@ -30,10 +30,10 @@ func (q *Queue) Acknowledge(from msg.Address, id msg.ID) (found, flush bool) {
 
 // A Skipped describes a message that has left the window by [Queue.Skip].
 type Skipped struct {
-	Unstored []Leftover // the message, if the caller must store it
+	Unstored []Leftover // the message itself, if the caller must store it
 
-	Seq  uint64      // of its entry, or zero if it is not in the inbox yet
-	From msg.Address // which may be retained
+	Seq  uint64      // the number of its entry, or zero if it is not in the inbox yet
+	From msg.Address // the caller may retain it
 	Size int
 }
 

@@ -52,7 +52,7 @@ func (p *Publication) MatchedByWildcard(filter msg.Address) bool {
 	return filter.Name != "" && filter.Name != p.Message.To.Name
 }
 
-// gap returns what the loss of p is reported for, after it has matched a filter, which is zero for a group.
+// gap returns the Gap by which a loss of p is reported. filter is the filter that p has matched, or zero for a group.
 func (p *Publication) gap(filter msg.Address) Gap {
 	if filter.Name == "" {
 		return Gap{Name: p.Message.To, IsGroup: true}
@@ -89,15 +89,15 @@ type Gap struct {
 	IsGroup bool
 }
 
-// gaps lists what has lost publications from the pending batch. It exists from the first loss
+// gaps lists the filters and groups that have lost publications from the pending batch. It exists from the first loss
 // until the queue is empty.
 type gaps struct {
 	list     []Gap
 	reported int // the number that NewGaps has returned
 }
 
-// RenewGaps makes the next loss get a notice of its own. It must follow the confirmation of a subscription or
-// a membership, to which the peer does not apply the notices that are already queued.
+// RenewGaps makes the next loss get a new notice. It must be called after a subscription or membership has been confirmed,
+// because the peer does not apply earlier notices, which are already queued, to the new subscription or membership.
 func (q *Queue) RenewGaps() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

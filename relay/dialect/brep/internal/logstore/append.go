@@ -128,7 +128,8 @@ func (p *pendingAppend) begin() error {
 	return nil
 }
 
-// storeWithin has put store the entry unless room is short. put waits for the commit.
+// storeWithin calls put to store the entry. If short is not nil, there is no room, and a new entry is refused. put
+// must wait for the commit.
 func (p *pendingAppend) storeWithin(short error, quota inbox.Quota, put func(inbox.Quota) inbox.Result) error {
 	if err := p.begin(); err != nil {
 		return err

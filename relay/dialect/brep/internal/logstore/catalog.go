@@ -56,8 +56,8 @@ func (s *Session) catalog(ctx context.Context, address logs.Group) error {
 	return s.putState(ctx, catalogBucket, key, nil, true)
 }
 
-// catalogUsed adds a group that the catalog lacks although its roster is stored. It checks once
-// for each roster that is loaded, unless the State fails.
+// catalogUsed adds a group to the catalog if the catalog lacks it although its roster is stored. It checks once for
+// each roster that is loaded, and again only if the State fails.
 func (s *Session) catalogUsed(g *group) {
 	if g.cataloged.Load() {
 		return

@@ -18,7 +18,7 @@ const (
 	maxAdminReplacement = 9 << 10
 )
 
-// kindDeletion takes the place of a feed's kind in the announcement that entries have been replaced.
+// kindDeletion replaces the feed's kind in the announcement that entries of the feed have been replaced.
 const kindDeletion = 0x80 | logs.KindFeed
 
 var (

@@ -11,8 +11,8 @@ import (
 
 // This file implements spec logs.md, "Leaving".
 
-// flagEnded marks the store's entry of a roster whose sole owner has left. Unlike a mark, it takes no room in the State,
-// and expires with the roster.
+// flagEnded marks the store's entry of a roster whose sole owner has left. Unlike a mark in marksBucket, the flag
+// takes no room in the State, and expires with the roster.
 const flagEnded = 2
 
 var (

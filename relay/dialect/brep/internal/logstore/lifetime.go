@@ -94,7 +94,8 @@ func (s *Session) useForEntry(g *group) (*storedRoster, error) {
 	return r, g.renewNow(s.conn.Context())
 }
 
-// longAgo is the start of a group that may have lost entries, however long they last. Stores take no time before 1970.
+// longAgo is the start time of a group that may have lost entries, whatever their present lifetime. It is no earlier
+// because stores accept no time before 1970.
 var longAgo = time.Unix(1, 0)
 
 // groupStart returns since when a group may have had entries. That is stored as the time of each roster that follows old,
@@ -109,8 +110,9 @@ func (k *keeper) groupStart(old *storedRoster, isRepair bool) time.Time {
 	return time.Now()
 }
 
-// storedStart returns the groupStart of a stored roster. If the store has extended that, its expiry tells how old the group
-// was then, and so whether entries may have expired. By the margin of rosterExpiry, any other seems to have been far older.
+// storedStart returns the groupStart of a stored roster. If the store has extended the roster's lifetime, the expiry
+// shows how old the group was at that time, and so whether entries may have expired. For a roster that was not
+// extended, the same calculation gives a far greater age, because of the margin in rosterExpiry.
 func (k *keeper) storedStart(roster *inbox.Entry) time.Time {
 	age := roster.Expires.Add(-expiry.Lasting).Sub(roster.Stored)
 	if k.needsRenewal(roster.Expires) && age >= expiry.BriefLogs && age < expiry.Lasting/5 {

@@ -47,7 +47,7 @@ type mark struct {
 	leftIn uint32 // the epoch up to which the member has left, or zero if it has used the group
 }
 
-// decodeMark takes a value of an unknown version for a use, so that it is kept.
+// decodeMark decodes a value of marksBucket. A value of an unknown version counts as a use of the group, so that it is kept.
 func decodeMark(value []byte) mark {
 	if len(value) != 1+4 || value[0] != leftMarkVersion {
 		return mark{}

@@ -13,8 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/logspace"
 )
 
-// This file implements spec logs.md, "Moves". A move has an inbox of its own. The
-// roster is stored again after it, so the check for a new roster also finds a new move.
+// This file implements spec logs.md, "Moves". A move has an inbox of its own. The roster is stored again after a
+// move, so the check for a new roster also finds a new move.
 
 // flagNoMove marks the store's entry of a roster for which no move has to be looked up.
 const flagNoMove = 1

@@ -12,8 +12,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
-// kindRemoval is the kind in the announcement that a key has been taken off a roster: group ‖ kind ‖ keyPrefix.
-// Only the node that has replaced a roster knows the old one.
+// kindRemoval is the kind in the announcement that a key has been taken off a roster: group ‖ kind ‖ keyPrefix. Only
+// the node that has replaced a roster knows the old roster.
 const kindRemoval = 0x80 | logs.KindRoster
 
 // maxBacklog is how many announcements may wait for their rosters to be read.

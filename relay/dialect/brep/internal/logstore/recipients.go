@@ -13,8 +13,9 @@ var errUnlisted = &relay.Refusal{
 	Reason: "the roster adds a key that the token does not list in recipients; have a listed admin add it",
 }
 
-// addsUnlisted reports whether the session of own would get around its list of recipients by storing r in the place of old,
-// which may be nil (spec access.md, "Recipients"). A listed signer answers for its roster, unless that is the session itself.
+// addsUnlisted reports whether storing r in place of old would let a session get around its list of recipients (spec
+// access.md, "Recipients"). own is the session's key, and old may be nil. A roster is allowed if a listed key other
+// than own has signed it, since the signer is then responsible for it.
 func addsUnlisted(r *roster.Roster, old *storedRoster, own crypto.PublicKey, lists func(relay.Address) bool) bool {
 	if r.Signer != own && lists(relay.KeyAddress(r.Signer)) {
 		return false

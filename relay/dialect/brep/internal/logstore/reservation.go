@@ -8,8 +8,9 @@ import (
 	"github.com/sotto-relay/sotto/relay"
 )
 
-// This file reserves a group's next roster for its owner (spec logs.md, "Rosters"). An owner that cannot get ahead of a busy
-// admin would have to overrule it, which undoes the admin's latest removals, and loses the keys of those epochs.
+// This file reserves a group's next roster for its owner (spec logs.md, "Rosters"). Without a reservation, a busy
+// admin could always store its next roster first. The owner would then have to overrule the admin, which undoes the
+// admin's latest removals, and loses the keys of those epochs.
 
 // kindReservation is the kind in the announcement that a group's next roster is reserved.
 const kindReservation = 0x40 | logs.KindRoster
@@ -26,7 +27,8 @@ var errReserved = &relay.Refusal{
 	Reason: "the group's owner is changing the admins; fetch the roster, and repeat the change",
 }
 
-// refuseOutrun returns the refusal of r, which does not follow old. It reserves the next roster if the owner will try again.
+// refuseOutrun returns the refusal for r, a roster that is not the successor of old. If the owner has submitted r and
+// will try again, it also reserves the next roster for the owner.
 func (s *Session) refuseOutrun(old *storedRoster, r *roster.Roster) error {
 	if s.key == r.Admins.Owner && r.Admins.Serial > old.Admins.Serial && old.Signer != s.key {
 		s.conn.Announce(addressOf(withKind(r.Address().Roster(), kindReservation)))

@@ -51,7 +51,8 @@ func (t *tail) load(ctx context.Context, after logs.Anchor, credit int) (page, e
 		return p, err
 	}
 	if gone {
-		// An import may have renumbered the stored entries. The snapshot then still covers all that precedes the oldest.
+		// An import may have renumbered the stored entries. The snapshot then still covers everything before the
+		// oldest stored entry.
 		if p, err = store.pageAfter(ctx, id, logs.Anchor{}, credit); err != nil {
 			return page{}, err
 		}
