@@ -232,7 +232,8 @@ func recordCommands(maxFlag cli.Flag) []*cli.Command {
 	}}
 }
 
-// ageFlags returns the flags with which a command erases by age. what describes the data, and is followed by a time.
+// ageFlags returns the flags with which a command erases by age. what describes the data in the help text, where
+// "this TIME" follows it.
 func ageFlags(what string) []cli.Flag {
 	return []cli.Flag{
 		cli.String("before", "", "with the argument all: "+what+" this `TIME`, such as 2y").NoEnv(),

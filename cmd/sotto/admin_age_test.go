@@ -52,7 +52,7 @@ func testErasingByAge(t *testing.T, o operator, url string, hasFiles bool) {
 			assert.Equal(t, cli.ExitUsage, o.run(with(args...)...).code, "%v", with(args...))
 		}
 		assert.Regexp(t, "^0 .* deleted, with 0 bytes\n$", o.output(with("all", "--before", "2y")...))
-		if command[0] == "records" { // none can be a week old
+		if command[0] == "records" { // no record can be a week old
 			continue
 		}
 		predicted := o.output(with("all", "--before", "0", "--dry-run")...)

@@ -13,7 +13,7 @@ import (
 func deadCommand() *cli.Command {
 	list := cli.Example{Comment: "Show the jobs that your workers have given up.", Line: "sotto dead list --identity worker.key"}
 	revive := cli.Example{Comment: "Have the workers try them all again.", Line: "sotto dead revive --identity worker.key --all"}
-	all := []cli.Flag{cli.Bool("all", "select all dead jobs, or all of --from").NoEnv()}
+	all := []cli.Flag{cli.Bool("all", "select all dead jobs, or with --from all jobs of that sender").NoEnv()}
 	return &cli.Command{
 		Name:     "dead",
 		Summary:  "list, revive and delete the jobs that a pool has given up",
@@ -31,14 +31,14 @@ func deadCommand() *cli.Command {
 			Examples: []cli.Example{list},
 			Action:   cli.Do(parseDeadList, mail.ListDead),
 		}, {
-			Name: "revive", Summary: "give dead jobs back to the pool, with all their attempts", ArgsUsage: "[ID…]",
+			Name: "revive", Summary: "give dead jobs back to the pool, and reset their attempts", ArgsUsage: "[ID…]",
 			Examples: []cli.Example{revive},
 			Flags:    all,
 			Action:   cli.Do(parseDeadChange, mail.ReviveDead),
 		}, {
 			Name: "delete", Aliases: []string{"rm"}, Summary: "delete dead jobs", ArgsUsage: "[ID…]",
 			Examples: []cli.Example{
-				{Comment: "Delete those of the sender whose address is $KEY.", Line: `sotto dead delete --all --from "$KEY"`},
+				{Comment: "Delete the dead jobs from the address $KEY.", Line: `sotto dead delete --all --from "$KEY"`},
 			},
 			Flags:  all,
 			Action: cli.Do(parseDeadChange, mail.DeleteDead),

@@ -16,7 +16,7 @@ import (
 
 const (
 	windows1251 = "\xcf\xf0\xe8\xe2\xe5\xf2" // Привет
-	unmarked    = "h\x00i\x00\n\x00"         // UTF-16
+	unmarked    = "h\x00i\x00\n\x00"         // UTF-16 without a byte order mark
 )
 
 func TestPostRefusesOtherEncodings(t *testing.T) {

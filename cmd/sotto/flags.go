@@ -204,8 +204,9 @@ func parseRemote(cmd *cli.Context, what, url string, fromLink bool) (*account.Re
 	return r, nil
 }
 
-// refuseExposure fails if the network could read the token or headers of r, unless the user allows that. Call it before
-// UseSavedToken, since a token is saved for a URL with its scheme, and the user has then allowed it.
+// refuseExposure fails if the network could read the token or headers of r, unless the user allows that. Call it
+// before UseSavedToken. A saved token needs no check: it is saved for a URL including the scheme, so the user has
+// already allowed its exposure.
 func refuseExposure(cmd *cli.Context, r *account.Remote) error {
 	if r.URL.Scheme != "ws" || r.IsLoopback() || len(r.Secrets()) == 0 || cmd.Bool("cleartext-token") {
 		return nil

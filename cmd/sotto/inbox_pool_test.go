@@ -31,7 +31,8 @@ func newUsedPool(t *testing.T) usedPool {
 	send := func(text string) { succeeds(t, env, "send", "--identity", sender, address, "-m", text) }
 
 	send("good")
-	send("bad") // before there is a worker, whose discard could overtake the relay's receipt
+	// The job is sent before there is a worker, whose notice of a discard could overtake the relay's receipt.
+	send("bad")
 	worker := startIn(t, env, recvFailingOn(`*'"bad"'*`, "--pool", "--max-attempts=1")...)
 	require.Eventually(t, func() bool { return succeeds(t, env, "dead").out != "" }, wait, tick)
 	worker.end()
@@ -53,7 +54,7 @@ func (p usedPool) isListed(inboxes, messages func(...string) string) {
 	assert.Equal(t, 1, strings.Count(messages("--json"), `"dead":true`))
 }
 
-// leftovers counts the dead jobs, the finished ones and the counts of jobs in a stopped relay's store.
+// leftovers returns the numbers of dead jobs, of finished jobs and of records of attempts in a stopped relay's store.
 func (p usedPool) leftovers() (n [3]int) {
 	t := p.t
 	db, err := disk.Open(serve.StoreDir(p.data), nil)

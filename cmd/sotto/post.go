@@ -25,8 +25,8 @@ func postCommand() *cli.Command {
 		Description: "Posts the text of -m, and then each FILE. Without either, it posts each line of standard " +
 			"input as it arrives, except empty ones. With -m - or --subject, all of that input is one message. " +
 			"The FILE - is standard input too. Files are stored at the relay, encrypted, for as long as it allows.\n\n" +
-			"Text is posted without colours and overwritten progress lines. One of over 32 KiB is attached as a file. " +
-			"It must be UTF-8, or UTF-16 with a byte order mark; other lines are left out, and the exit code is then 1. " +
+			"Text is posted without colours and overwritten progress lines. A text of over 32 KiB is attached as a file. " +
+			"Text must be UTF-8, or UTF-16 with a byte order mark; other lines are left out, and the exit code is then 1. " +
 			"Binary data is refused or, within a text, left out; the exit code is then 3.\n\n" +
 			"If the relay is unreachable, post keeps trying while standard input is open. " +
 			"--timeout applies once the input has ended, or 4096 lines are waiting.\n\n" +

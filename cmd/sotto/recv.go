@@ -32,8 +32,8 @@ func recvCommand() *cli.Command {
 			"Put -- before a PROGRAM that has flags.\n" +
 			"Anybody can write to you, so check \"from\". --exec and --json get only sealed messages, and leave\n" +
 			"the others at the relay, because a relay can forge or repeat them. With --unsealed, check \"protection\" too.\n\n" +
-			"With --pool, up to 64 workers share the messages, as jobs without an order. A job on which PROGRAM\n" +
-			"fails goes to any worker again, until it has had --max-attempts; sotto dead then lists it.\n" +
+			"With --pool, up to 64 workers share the messages, as unordered jobs. If PROGRAM fails, any worker\n" +
+			"tries the job again. After --max-attempts failures the job is dead, and sotto dead lists it.\n" +
 			"When interrupted, a worker lets PROGRAM finish.\n\n" +
 			"Each message begins with the name of a contact, or a stranger's shortened address, and, unless it\n" +
 			"was sealed, how it was protected. If it has waited for five minutes, the relay's time of\n" +
@@ -50,7 +50,7 @@ func recvCommand() *cli.Command {
 			execFlag(),
 			cli.Bool("pool", "with --exec, be one of several workers that share the messages; implies --follow").NoEnv(),
 			cli.Int("max-attempts", 10, "with --pool, give a job up when it has failed `N` times"),
-			cli.Bool("unsealed", "give --json and --exec also the messages that are not sealed, whose sender may be forged").Rare(),
+			cli.Bool("unsealed", "also pass unsealed messages to --json and --exec; their sender may be forged").Rare(),
 			cli.Bool("discard", "delete mail that cannot be saved or read from the relay, and incomplete files from --dir").Rare(),
 			cli.String("dir", "", "save files in `DIR`, created when needed (default: sotto/files in the user's configuration directory)"),
 			cli.String("max-file", "1G", "maximum `SIZE` of a file, such as 500K or 20MB; 0 refuses files"),

@@ -72,7 +72,7 @@ func TestNoPartOfAJobOutlivesRecv(t *testing.T) {
 	}
 }
 
-// Ctrl-C ends the script itself, before the worker has any reason to stop it.
+// Ctrl-C reaches the script directly, and ends it before the worker has any reason to stop it.
 func TestWorkerStopsTheRestOfAnInterruptedJob(t *testing.T) {
 	t.Parallel()
 	keyboard, tty := openTerminal(t)
@@ -111,7 +111,7 @@ func TestExecSparesTheDaemonOfAnEarlierJob(t *testing.T) {
 	assert.Equal(t, "survived\n", s.rest())
 }
 
-// A script that waits for the end of its daemon would wait for ever for a zombie.
+// If the daemon stayed a zombie, a script that waits for its end would wait forever.
 func TestExecReapsOrphans(t *testing.T) {
 	t.Parallel()
 	s := newJobQueue(t).start(`echo started; (true & echo $!); read -r line <&3`)

@@ -58,7 +58,7 @@ func (q *jobQueue) start(script string, flags ...string) *service {
 	return q.startOn(nil, script, flags...)
 }
 
-// startOn is start with a controlling terminal, unless tty is nil.
+// startOn is like start, but makes tty the controlling terminal, unless tty is nil.
 func (q *jobQueue) startOn(tty *os.File, script string, flags ...string) *service {
 	t := q.t
 	output, stdout, err := os.Pipe()

@@ -13,7 +13,7 @@ import (
 // stoppableJob waits until its descriptor 3 is closed, and fails if it is stopped first.
 const stoppableJob = `trap 'echo stopped; exit 1' TERM; (echo started; read -r line <&3; echo finished) & wait $!`
 
-// terminate interrupts a worker, and returns when another one has done a new job.
+// terminate interrupts a worker, and returns when another worker has done a new job.
 func (q *jobQueue) terminate(s *service) (other *running) {
 	require.NoError(q.t, s.Process.Signal(syscall.SIGTERM))
 	other = startIn(q.t, q.env, "recv", "--pool", "--exec", "cat")

@@ -80,7 +80,7 @@ func TestScriptsGetNoForgedLetter(t *testing.T) {
 func TestUnsealedLettersWaitForTheFlag(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, bob *user) {
-		bob.succeeds("recv", "--state") // which must not record them as handled
+		bob.succeeds("recv", "--state") // with a state directory, which must not record skipped letters as handled
 		ann.succeeds("send", bob.address, "-m", "a", "--clear")
 		ann.succeeds("send", bob.address, "-m", "b", "--signed")
 		ann.succeeds("send", bob.address, "-m", "c")

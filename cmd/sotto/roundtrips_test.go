@@ -50,7 +50,7 @@ func TestSendDoesNotAwaitEachFile(t *testing.T) {
 			bob.succeeds("recv")
 			sizes := make([]int, 30)
 			for i := range sizes {
-				sizes[i] = 30_000 >> (i % 10) // a small one is sealed sooner
+				sizes[i] = 30_000 >> (i % 10) // a small file is sealed sooner, and could overtake
 			}
 			var sent result
 			args := append([]string{"send", state, bob.address}, numberedFiles(t, sizes...)...)
@@ -155,7 +155,7 @@ func TestGroupCommandsDoNotAwaitEachArgument(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, ann, _ *user) {
 		const count = 16
-		ann.relay.configure = func(s *relay.Server) { s.Inbox = ann.relay.inbox } // which can delete
+		ann.relay.configure = func(s *relay.Server) { s.Inbox = ann.relay.inbox } // this inbox can delete entries of logs
 		ann.relay.skip(0)
 		ann.makeTeam()
 		invite, remove := []string{"group", "invite", "team"}, []string{"group", "delete", "team"}

@@ -25,14 +25,14 @@ func sendCommand() *cli.Command {
 			"read them. TO is the name of a contact, an address, or a pairing string or link. A folder is\n" +
 			"sent as one tar archive, and the FILE - is standard input, of any size and content.\n\n" +
 			"It waits until each message is 'stored' for the recipient, as reported by the relay, or\n" +
-			"'read', which the recipient has signed. Only 'read' shows that the recipient is online.\n" +
-			"'handed' is the result where the relay passes a message on without storing it. It warns\n" +
+			"'read', as proven by the recipient. Only 'read' shows that the recipient is online.\n" +
+			"The result is 'handed' if the relay passes a message on without storing it. send warns\n" +
 			"if the relay has never seen the recipient, or stores only in memory.\n\n" +
 			"A file too large for one message (4 MiB) is sent in parts. If it exceeds the relay's\n" +
 			"quota, the recipient must be online. Repeat the command to resume an interrupted\n" +
 			"transfer. With --state, a message that gets no receipt in time is kept, and resent by\n" +
-			"the next command that uses this identity. Only a relay can tell a new recipient's\n" +
-			"encryption keys, so the first message to one cannot be queued offline.\n\n" +
+			"the next command that uses this identity. A new recipient's encryption keys come\n" +
+			"from the relay, so the first message to a recipient cannot be queued offline.\n\n" +
 			"MERK-BREP clients cannot read sealed messages: use --x25519 with the recipient's\n" +
 			"encryption key, or --signed. A file is then one message, as large as the relay allows.\n\n" +
 			"Your incoming messages are left for recv, which may run at the same time.",

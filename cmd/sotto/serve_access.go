@@ -53,7 +53,7 @@ func parseAccess(cmd *cli.Context, log *slog.Logger) (config *access.Config, err
 		case cmd.Value(name) != "" && !reflect.DeepEqual(cmd.Value(name), []string(nil)):
 		case takesJWTs && (name == "jwt-issuer" || name == "jwt-audience"):
 			return nil, fmt.Errorf("--%s is empty; give it a value, or remove it", name)
-		default: // a further way to be admitted is missing, which lets nobody in
+		default: // the flag would only add a way to be admitted, so an empty value lets nobody in
 			log.Warn(fmt.Sprintf("--%s is empty, and has no effect", name))
 		}
 	}

@@ -75,6 +75,6 @@ func TestCookiesOfOtherPagesNeedAnOriginOrAPreset(t *testing.T) {
 		assert.Regexp(t, "WARN.*other.example.*--origin", r.errOut.String())
 	}
 	for _, args := range [][]string{{"--origin", "other.example"}, {"--origin", "*"}, {"--preset", "brainstorm"}} {
-		talk(t, ws.Dialer(runRelay(t, args...).url, page)) // which requires the upgrade
+		talk(t, ws.Dialer(runRelay(t, args...).url, page)) // succeeds only if the WebSocket upgrade is allowed
 	}
 }

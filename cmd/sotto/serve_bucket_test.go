@@ -29,7 +29,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
-// A proxiedBucket is as much of S3 as a relay needs, behind a proxy that can lose its route. It deletes nothing.
+// A proxiedBucket implements as much of S3 as a relay needs, behind a proxy that can lose its route. It deletes nothing.
 type proxiedBucket struct {
 	objects  sync.Map
 	unrouted atomic.Int32 // how many more requests get the proxy's 404
@@ -62,7 +62,8 @@ func (b *proxiedBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serve starts a relay with its files in b. It is a process, because it takes its credentials from the environment.
+// serve starts a relay with its files in b. The relay runs as a separate process, because it takes its credentials
+// from the environment.
 func (b *proxiedBucket) serve(t *testing.T, data string) (url string, stop func()) {
 	service, ready := httptest.NewServer(b), filepath.Join(t.TempDir(), "ready")
 	t.Cleanup(service.Close)
@@ -98,7 +99,7 @@ func uploadTo(t *testing.T, url string) {
 	require.NoError(t, c.Close())
 }
 
-// emptyFolderOfFiles leaves what a failed mount does.
+// emptyFolderOfFiles leaves an empty folder of files, as a failed mount does.
 func emptyFolderOfFiles(t *testing.T, data string) {
 	dir := filepath.Join(serve.StoreDir(data), "files")
 	require.NoError(t, os.RemoveAll(dir))
@@ -128,7 +129,7 @@ func TestCheckKnowsWhetherFilesAreInABucket(t *testing.T) {
 	assert.Contains(t, forgetful.errOut, "files are in a bucket; add its --files")
 }
 
-// Like an embedded relay, an earlier release has not recorded where the files are.
+// Neither an embedded relay nor an earlier release records where the files are.
 func TestCheckOfAStoreWithoutTheRecord(t *testing.T) {
 	t.Parallel()
 	data, id := t.TempDir(), testenv.Identity(t)

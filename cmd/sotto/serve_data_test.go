@@ -149,7 +149,7 @@ func TestIdentityIsCreatedBeforeTheStore(t *testing.T) {
 	assert.NoDirExists(t, serve.StoreDir(data))
 }
 
-// An earlier release left such a store if its first start failed.
+// An earlier release left an empty store without an identity if its first start failed.
 func TestEmptyStoreGetsAnIdentity(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()

@@ -49,7 +49,7 @@ func simulateWith(t *testing.T, limits relay.DialectLimits, test func(t *testing
 	simulateLimited(t, relay.Limits{Dialects: map[string]relay.DialectLimits{"brep": limits}}, test)
 }
 
-// simulateExpiring is simulate at a relay that keeps letters for a week, and logs for 90 days.
+// simulateExpiring is like simulate, at a relay that keeps letters for a week, and logs for 90 days.
 func simulateExpiring(t *testing.T, test func(t *testing.T, ann, bob *user)) {
 	const day = 24 * time.Hour
 	simulateLimited(t, relay.Limits{LogTTL: 90 * day, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: 7 * day}}}, test)

@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-// withoutRecords hides the feature in a relay's capabilities.
+// withoutRecords hides the feature for records in a relay's capabilities.
 type withoutRecords struct{ transport.Conn }
 
 func (c withoutRecords) Read() (transport.Kind, []byte, error) {

@@ -94,7 +94,7 @@ type Receiver struct {
 	DiscardUnreadable bool
 	AcceptUnsealed    bool
 	Pool              bool
-	Unsealed          func(from crypto.PublicKey) // a letter was skipped for lack of AcceptUnsealed
+	Unsealed          func(from crypto.PublicKey) // a letter was skipped because AcceptUnsealed is not set
 	Late              func(from crypto.PublicKey) // a letter was discarded because of its deadline
 	RoleChanged       func()                      // the session has become the primary one, or has ceased to be
 	BeforeLogin       func() error                // may be nil; Connect calls it once it has set Key, and fails with its error

@@ -128,9 +128,9 @@ func (a *Account) connect(
 		return nil, nil, a.Explain(ctx, err)
 	}
 	return c, func() {
-		// The errors only count messages whose failure the command or the trace has reported.
+		// The errors are ignored. They only count messages whose failure the command or the trace has already reported.
 		if TimedOut(ctx) {
-			_ = c.Shutdown(ctx) // unlike Close, it then waits for no receipt
+			_ = c.Shutdown(ctx) // unlike Close, Shutdown with an expired context waits for no receipt
 		} else {
 			_ = c.Close()
 		}

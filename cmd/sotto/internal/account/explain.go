@@ -67,7 +67,7 @@ func (e expiredCard) Error() string {
 		e.who)
 }
 
-// ErrHasPool explains why a receiver that is no worker is refused.
+// ErrHasPool explains why a receiver that is not a worker is refused.
 var ErrHasPool = errors.New("this identity's mail goes to a pool of workers; " +
 	"join them with sotto recv --pool --exec PROGRAM, or stop them first")
 

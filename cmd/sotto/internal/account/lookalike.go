@@ -31,20 +31,22 @@ var prototypes = sync.OnceValue(func() map[rune]string {
 })
 
 var (
-	// latin matches a skeleton of Latin letters or digits. That of Б is b with a macron, and must stay apart from that of В.
+	// latin matches a skeleton of Latin letters or digits. It excludes the macron, because the skeleton of Б is b
+	// with a macron, and must stay distinct from the skeleton of В.
 	latin = regexp.MustCompile(`^[a-zA-Z0-9]+[^\PM\x{304}]*$`)
 
 	marksOnLatin = regexp.MustCompile(`([a-z0-9]|^)\pM+`)
 )
 
-// outlinesOf returns strings of which two names share at least one if a reader could take them for each other.
+// outlinesOf returns the outlines of a name. If a reader could mistake one name for another, the two share at least one outline.
 func outlinesOf(name string) []string {
 	visible := strings.Join(strings.Fields(VisiblePart(name)), "")
 	outlines := []string{skeleton(visible), looseSkeleton(visible), looseSkeleton(strings.ToUpper(foldName(visible)))}
 	return slices.DeleteFunc(outlines, func(outline string) bool { return outline == "" })
 }
 
-// skeleton returns the skeleton of UTS #39. The table omits what follows from NFKD, hence the second pass.
+// skeleton returns the skeleton of text, as defined by UTS #39. It takes two passes, because the table omits the
+// mappings that follow from NFKD.
 func skeleton(text string) string { return toPrototypes(toPrototypes(norm.NFD.String(text))) }
 
 func toPrototypes(text string) string {
@@ -71,8 +73,8 @@ func looseSkeleton(text string) string {
 	return strings.NewReplacer("i", "l", "rn", "m", "vv", "w").Replace(plain)
 }
 
-// foldLetter returns the Latin that a character resembles in either case, or else its skeleton, in lower case.
-// Punctuation has none.
+// foldLetter returns, in lower case, the Latin letters that a character resembles in its upper or lower case. If
+// there are none, it returns the character's skeleton in lower case. For punctuation, it returns "".
 func foldLetter(letter string) string {
 	own := skeleton(letter)
 	isOfWord := func(r rune) bool { return unicode.In(r, unicode.Letter, unicode.Number, unicode.Mark) }

@@ -93,7 +93,8 @@ func (e *KeptError) Error() string {
 	return fmt.Sprintf("no receipt has arrived yet: the message is kept in %s, and the next command with this identity will resend it to the relay that it uses", e.Dir)
 }
 
-// ErrHeldUp means that a message was never queued, because the relay has no room for one from an earlier command.
+// ErrHeldUp means that a message was never queued, because a message from an earlier command is still waiting for
+// room at the relay.
 var ErrHeldUp = errors.New("nothing was sent, because an earlier message to this recipient is still waiting for room")
 
 // SendOrKeep calls send. If there is a state directory and ctx ends first, it closes the client
@@ -120,7 +121,7 @@ func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(co
 	return r, ctx.Err()
 }
 
-// closeKeeping closes the client, and returns the messages that were pending before its first call.
+// closeKeeping closes the client, and returns the messages that were pending when closeKeeping was first called.
 func (a *Account) closeKeeping(c *client.Client) []client.Pending {
 	a.keeping.Do(func() { a.kept = c.Pending() })
 	_ = c.Close()

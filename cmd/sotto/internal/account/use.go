@@ -102,7 +102,7 @@ func (o *UseOptions) change(ctx context.Context) error {
 		return err
 	}
 	if o.Direct != nil {
-		values["direct"] = "" // which removes the line
+		values["direct"] = "" // an empty value removes the line
 		if *o.Direct {
 			values["direct"] = "yes"
 		}

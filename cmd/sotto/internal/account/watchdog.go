@@ -30,7 +30,7 @@ type Watchdog struct {
 
 	mu      sync.Mutex
 	client  *client.Client // nil until there is one
-	started time.Time      // when it got the client; older messages are from the state directory
+	started time.Time      // when the watchdog got the client; older messages are from the state directory
 	seen    ConnStatus     // at the previous poll
 	limit   time.Duration  // for the current step
 	waited  time.Duration
@@ -106,9 +106,9 @@ func (w *Watchdog) expired() bool {
 	return w.waited >= w.limit
 }
 
-// isOnlyRetrying reports whether there is nothing to send but messages that the relay refuses, including one that was made
-// before started. The client retries such a message for days, so those attempts are no progress. One that a command waits for
-// is retried only while its recipient is reading.
+// isOnlyRetrying reports whether all queued messages are being refused by the relay, and at least one of them was
+// made before started. The client retries a message of an earlier command for days, so these attempts do not count as
+// progress. In contrast, a message that the current command waits for is retried only while its recipient is reading.
 func isOnlyRetrying(pending []client.Pending, started time.Time) bool {
 	hasEarlier := false
 	for _, p := range pending {

@@ -171,7 +171,7 @@ func (s *Stage) Commit(ready func() error) (saved []Saved, err error) {
 	return saved, nil
 }
 
-// HasData reports whether the stage has anything, of this transfer or an earlier one, that a later one could use.
+// HasData reports whether the stage holds any data, from this transfer or an earlier one, that a later transfer could use.
 func (s *Stage) HasData() bool {
 	if s.link != "" {
 		return s.target.downloaded(s.name) > 0

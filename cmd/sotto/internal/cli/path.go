@@ -10,9 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
-// resolvePath returns the path that a flag's value stands for. Data may have been saved under a
-// name that includes the quotes, a comment or ~. Data under such a name stays in use, because switching would
-// lose a store, a key or pins.
+// resolvePath returns the path that a flag's value stands for. Data may already have been saved under the literal value,
+// including its quotes, comment or ~. The literal path then stays in use, because switching would lose a store, a key or pins.
 func (c *Context) resolvePath(f Flag, s Setting) (string, error) {
 	path, err := s.Text()
 	if err == nil {

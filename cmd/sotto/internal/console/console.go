@@ -34,7 +34,7 @@ type Console struct {
 	UserConfigDir func() (string, error)
 	Dial          transport.Dialer // if not nil, it replaces the network for accounts in tests
 
-	// SecondInterrupt ends with a signal that IgnoreSecondInterrupt has kept from ending the process.
+	// SecondInterrupt is cancelled by a signal that would have ended the process, but for IgnoreSecondInterrupt.
 	SecondInterrupt context.Context
 
 	status    statusLine

@@ -31,10 +31,10 @@ func (c *Console) UntilInterrupt(exit func()) context.Context {
 	return ctx
 }
 
-// OwnsProcess reports whether the command has the process to itself, which it has not in most tests.
+// OwnsProcess reports whether the command has the process to itself, which is not the case in most tests.
 func (c *Console) OwnsProcess() bool { return c.signals != nil }
 
-// InterruptOnHangUp makes SIGHUP count like SIGTERM from now on, unless it is ignored, as it is under nohup.
+// InterruptOnHangUp makes SIGHUP count like SIGTERM from now on, unless SIGHUP is ignored, as it is under nohup.
 func (c *Console) InterruptOnHangUp() {
 	if c.OwnsProcess() && !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(c.signalled, syscall.SIGHUP)

@@ -158,7 +158,7 @@ type RefusedLines struct {
 	first, count int
 }
 
-// Add warns of a line at once, since the input may never end.
+// Add records a refused line. It prints the warning at once, since the input may never end.
 func (r *RefusedLines) Add(line int) {
 	if r.count == 0 {
 		r.first = line

@@ -1,5 +1,5 @@
-// Package forward reads and writes the feed in which an owner names a group's new relay (spec chat.md, "After a move").
-// It serves readers who have missed a move and the move back, and groups whose move was stored without a signed one.
+// Package forward reads and writes the feed in which an owner names a group's new relay (spec chat.md, "After a move"). The feed
+// is needed by readers who have missed both a move and the move back, and by groups that were moved without a signed move.
 package forward
 
 import (
@@ -144,7 +144,7 @@ func (f Feed) Await(ctx context.Context) error {
 	}
 }
 
-// Write stores a forward, and posts its line. The caller then stores the signed move.
+// Write stores a forward, and posts the line that announces it in the chat. The caller then stores the signed move.
 func (f Feed) Write(ctx context.Context, room *chat.Chat, to Place) error {
 	err := f.append(ctx, forward{Relay: to.Relay, RelayKey: to.RelayKey, Signed: true})
 	if err == nil {

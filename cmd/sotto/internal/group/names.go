@@ -63,7 +63,7 @@ func (s *session) findAlias(ctx context.Context) error {
 // acceptedGroups returns the groups that the identity has on any machine.
 func (s *session) acceptedGroups(ctx context.Context) ([]client.AcceptedGroup, error) {
 	accepted, err := s.client.AcceptedGroups(ctx)
-	if errors.Is(err, client.ErrNoRecords) { // an applicant has none
+	if errors.Is(err, client.ErrNoRecords) { // an applicant has no records
 		return nil, nil
 	}
 	if err != nil {

@@ -137,8 +137,8 @@ type lineQueue struct {
 	err   error       // set before slots is closed
 }
 
-// queueLines reads the lines of standard input in the background, except for blank ones. If that ends or fails before the
-// first line, it calls abandon.
+// queueLines reads the lines of standard input in the background, and skips blank lines. If the input ends or fails
+// before the first line, queueLines calls abandon.
 func queueLines(ctx context.Context, in *inputs, abandon context.CancelCauseFunc) *lineQueue {
 	q := &lineQueue{slots: make(chan string, queueSlots)}
 	refused := &console.RefusedLines{Console: in.console}

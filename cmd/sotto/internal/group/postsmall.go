@@ -9,7 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
 
-// Small files are uploaded together, since their time goes to round trips.
+// Small files are uploaded concurrently, since their upload time consists mostly of round trips.
 const (
 	smallFile     = 256 << 10
 	uploadsAtOnce = 8
@@ -27,7 +27,7 @@ func countSmallFiles(paths []string) int {
 	return len(paths)
 }
 
-// postSmallFiles uploads files together, and posts them in order. It posts none after one that has failed.
+// postSmallFiles uploads files together, and posts them in order. After a file has failed, it posts no later file.
 func (p *poster) postSmallFiles(ctx context.Context, paths []string) error {
 	err := p.confirmAll(ctx) // see attach
 	if err != nil {
@@ -62,7 +62,8 @@ func (p *poster) uploadPath(ctx context.Context, path string) (*chat.File, error
 	return file, err
 }
 
-// eraseUnposted erases the files that are not nil, if that can be done quickly. Nobody else could ever find them.
+// eraseUnposted erases the uploads that are not nil, provided that this can be done quickly. They were never posted,
+// so nobody else could ever find them.
 func (p *poster) eraseUnposted(ctx context.Context, uploaded []*chat.File) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()

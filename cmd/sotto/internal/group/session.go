@@ -141,8 +141,9 @@ func (s *session) findAccount() (err error) {
 	return err
 }
 
-// checkFormerMove keeps the credentials of the command line from a relay to which an earlier command has followed the group.
-// A script that was written for the former relay would otherwise send them there.
+// checkFormerMove returns an error if an earlier command has followed the group to a new relay, and the command line
+// names another relay or has credentials for one. Otherwise a script that was written for the former relay would send
+// its credentials to the new one.
 func (o *Options) checkFormerMove(r *record, a *account.Account) error {
 	if !o.IsForOneRelay || r.Former == nil {
 		return nil

@@ -36,7 +36,7 @@ func Chat(ctx context.Context, o *ChatOptions) error {
 type chat struct {
 	*ChatOptions
 	key     *crypto.GroupKey // nil if messages are not sealed
-	read    int              // lines of the input
+	read    int              // the number of lines read from the input
 	refused console.RefusedLines
 }
 

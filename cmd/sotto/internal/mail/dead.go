@@ -64,7 +64,7 @@ func (o *DeadOptions) each(ctx context.Context, c *client.Client, f func(*client
 		}
 		o.Watchdog.Reset()
 	}
-	if !found && len(o.IDs) == 0 { // the identity may not be the pool's
+	if !found && len(o.IDs) == 0 { // the user may have chosen the wrong identity
 		o.Console.Warnf("found no dead jobs of %s at this relay", c.Key())
 	}
 	return nil
@@ -138,7 +138,7 @@ func (o *DeadOptions) show(l *client.Letter) error {
 		rec.Subject = job.Subject
 		rec.Header = job.Header
 		rec.Cause = causeOf(l)
-		if l.Type == crypto.File { // it has no path
+		if l.Type == crypto.File { // a dead job's file is not saved, so it has no path
 			rec.Data = l.Data
 		}
 		return console.WriteJSON(o.Console.Stdout, rec)

@@ -16,8 +16,8 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 )
 
-// A job is a program and all processes that it has started. Since we adopt orphans, and run one job at a time, those are our
-// descendants, whatever their process groups and sessions.
+// A job is a program and all processes that it has started. This process adopts orphans and runs one job at a time,
+// so the job's processes are its descendants, whatever their process groups and sessions.
 type job struct {
 	cmd     *exec.Cmd
 	reaper  *reaper      // nil if only the program and its group are known
@@ -47,8 +47,8 @@ func (j *job) start() error {
 	return err
 }
 
-// withProcesses calls f with the IDs of the job's processes. No orphan is reaped meanwhile, so if the job has any
-// process, one of these still exists.
+// withProcesses calls f with the IDs of the job's processes. No orphan is reaped during the call, so if the job still
+// has any process, at least one of the IDs is still in use.
 func (j *job) withProcesses(f func(pids []int)) {
 	if j.reaper == nil {
 		f([]int{j.cmd.Process.Pid})
@@ -72,7 +72,8 @@ var startReaper = sync.OnceValue(func() *reaper {
 	if err != nil {
 		return nil
 	}
-	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, setChildSubreaper, 1, 0) // it is older than that file
+	// The error is ignored, since every kernel that has this file in /proc supports the call.
+	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, setChildSubreaper, 1, 0)
 
 	r := new(reaper)
 	exits := make(chan os.Signal, 1)
@@ -95,7 +96,7 @@ func (r *reaper) reap() {
 	}
 }
 
-// descendants returns the processes below this one, without those in skip and all below them.
+// descendants returns the descendants of this process, except for the processes in skip and their descendants.
 func descendants(skip map[int]bool) map[int]bool {
 	found := make(map[int]bool)
 	var visit func(parent int)
@@ -108,11 +109,11 @@ func descendants(skip map[int]bool) map[int]bool {
 		}
 	}
 	visit(os.Getpid())
-	visit(os.Getpid()) // for those that have been orphaned meanwhile
+	visit(os.Getpid()) // again, for the processes that were orphaned during the first pass
 	return found
 }
 
-// children returns nothing for a process that has ended.
+// children returns the children of a process, or nothing if the process has ended.
 func children(parent int) (pids []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	for _, list := range lists {

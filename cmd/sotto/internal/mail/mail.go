@@ -1,6 +1,6 @@
-// Package mail implements the commands that send and receive: send and recv for direct messages and
-// files, pub and sub for topics, chat for rooms, dead for a pool's dead jobs, and those that block or prefer a sender.
-// Each has an options struct and a function that runs it.
+// Package mail implements the commands that send and receive: send and recv for direct messages and files, pub and
+// sub for topics, chat for rooms, dead for a pool's dead jobs, and the commands that block or prefer a sender. Each
+// has an options struct and a function that runs it.
 package mail
 
 import "github.com/sotto-relay/sotto/cmd/sotto/internal/console"

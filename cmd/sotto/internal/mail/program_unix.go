@@ -15,15 +15,17 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 )
 
-// killTime is how long processes get SIGKILL, in case they were just starting others. One that hangs in the kernel takes longer.
+// killTime is how long SIGKILL is repeated, in case the processes were just starting new ones. A process that hangs
+// in the kernel can take longer to end.
 const killTime = time.Second
 
-// runWithChildren is cmd.Run, but an interruption or the end of ctx, which is the command's, also stops the processes that
-// the command has started.
+// runWithChildren is like cmd.Run, but an interruption or the end of ctx also stops the processes that the command
+// has started. ctx must be the context with which cmd was created.
 //
 // With a controlling terminal, the command stays in our process group, because another group could not read from the terminal.
 func runWithChildren(ctx context.Context, con *console.Console, cmd *exec.Cmd) error {
-	// We must live to end the command. timeout(1), for one, signals us twice, and a signal may also end the reader of our log.
+	// This process must survive long enough to end the command. It may get a second signal, as from timeout(1), or a
+	// SIGPIPE if a signal has also ended the reader of its log.
 	restore := con.IgnoreSecondInterrupt()
 	defer restore()
 	if con.OwnsProcess() {
@@ -32,7 +34,7 @@ func runWithChildren(ctx context.Context, con *console.Console, cmd *exec.Cmd) e
 		defer signal.Stop(brokenPipes)
 	}
 
-	runtime.LockOSThread() // Linux tells the command when the thread that has started it ends
+	runtime.LockOSThread() // Linux signals the command when the thread that started it ends
 	defer runtime.UnlockOSThread()
 
 	j := newJob(con, cmd)
@@ -61,7 +63,7 @@ func runWithChildren(ctx context.Context, con *console.Console, cmd *exec.Cmd) e
 
 // signal signals each of the job's processes once, and reports whether there are any.
 func (j *job) signal(sig syscall.Signal) (found bool) {
-	group := j.cmd.Process.Pid // if the program leads one
+	group := j.cmd.Process.Pid // the ID of the program's process group, if it leads one
 	j.withProcesses(func(pids []int) {
 		found = syscall.Kill(-group, sig) == nil
 		for _, pid := range pids {
@@ -74,7 +76,7 @@ func (j *job) signal(sig syscall.Signal) (found bool) {
 	return found
 }
 
-// kill does not signal a process that has got the program's ID after its end.
+// kill signals a process. If the program has ended and its ID has been reused, kill does not signal the new process.
 func (j *job) kill(pid int, sig syscall.Signal) error {
 	if pid == j.cmd.Process.Pid {
 		return j.cmd.Process.Signal(sig)

@@ -36,7 +36,7 @@ type RecvOptions struct {
 	Follow, Discard bool
 	Folder          // its Dir is empty for the default
 	Idle, Timeout   time.Duration
-	AlwaysIdle      bool // wait for Idle also when the inbox is known to be empty
+	AlwaysIdle      bool // wait for Idle even if the inbox is known to be empty
 	JSON            bool
 	Unsealed        bool     // JSON and Exec also get the letters that are not sealed
 	Exec            *Program // nil to print the letters
@@ -54,7 +54,7 @@ type receiver struct {
 	handled   atomic.Uint64 // letters, including those discarded as late
 	handling  atomic.Bool
 
-	hasAllMail atomic.Bool // what was waiting has arrived, and no more is to be awaited
+	hasAllMail atomic.Bool // all waiting mail has arrived, and there is no need to wait for more
 
 	// Only a signal ends interrupt. A program must not be cut short because recv logs in again.
 	interrupt context.Context
@@ -277,7 +277,7 @@ func (r *receiver) show(l *client.Letter, path string) error {
 	return err
 }
 
-// senderOf returns the label of a letter's sender, and its protection unless it is sealed.
+// senderOf returns the label of a letter's sender, followed by the letter's protection unless the letter is sealed.
 func senderOf(book *account.Book, l *client.Letter) string {
 	from := book.ByKey(l.From)
 	claimed := ""

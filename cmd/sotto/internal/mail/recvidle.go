@@ -25,14 +25,15 @@ func (r *receiver) activity(c *client.Client) activity {
 	return activity{c.Stats(), r.handled.Load(), r.downloads.events.Load(), r.Status().Logins, unconfirmed}
 }
 
-// isSettled reports whether all that has arrived were ordinary letters, which have been handled, and the relay has all
-// outgoing ones. Otherwise more may follow: a sender's next file, or a letter that it seals again.
+// isSettled reports whether only ordinary letters have arrived, all of them have been handled, and the relay has confirmed all
+// outgoing letters. Otherwise more mail may follow, such as a sender's next file, or a letter that its sender seals again.
 func (a activity) isSettled() bool {
 	return a.handled >= a.stats.Letters && a.stats.Dropped == 0 && a.parts == 0 && a.unconfirmed == 0
 }
 
-// awaitEnd is awaitIdle, but needs no silence once the client has passed the inbox. That says too little in a mesh, where
-// mail may wait at other relays, and cannot be done if the relay refuses the client's message to itself.
+// awaitEnd is like awaitIdle, but does not wait for silence once SyncInbox has shown that all waiting mail has
+// arrived. It still waits for silence in a mesh, where mail may wait at other relays, and if SyncInbox fails because
+// the relay refuses the client's message to itself.
 func (r *receiver) awaitEnd(ctx context.Context, c *client.Client) error {
 	var passing sync.WaitGroup
 	defer passing.Wait()
@@ -54,7 +55,7 @@ func isPassing(c *client.Client) bool {
 	})
 }
 
-// awaitIdle returns nil once all mail is handled or nothing has arrived for --idle, and nothing is on its way.
+// awaitIdle returns nil once nothing is on its way, and either all mail is handled or nothing has arrived for --idle.
 func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 	// New mail and the notices about unreadable mail both depend on the card. A relay that
 	// refuses it still delivers.
@@ -66,7 +67,7 @@ func (r *receiver) awaitIdle(ctx context.Context, c *client.Client) error {
 	for account.NextPoll(ctx) {
 		r.Watchdog.Reset() // --timeout applies only while the relay owes an answer
 		quiet += account.PollInterval
-		hasAllMail := r.hasAllMail.Load() // before the activity, which then includes that mail
+		hasAllMail := r.hasAllMail.Load() // read before the activity, so that the activity includes that mail
 		if now := r.activity(c); now != last || r.handling.Load() {
 			last, quiet = now, 0
 		}

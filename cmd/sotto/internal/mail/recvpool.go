@@ -15,11 +15,11 @@ import (
 
 // This file has what recv does differently as a worker of a pool.
 
-// becomeWorker adapts r.Receiver.
+// becomeWorker configures r.Receiver as a worker of a pool.
 func (r *receiver) becomeWorker() {
 	r.Receiver.Pool = true
 	r.Receiver.Files = nil // the parts of a file would go to different workers
-	r.Receiver.Unsealed = func(from crypto.PublicKey) { r.reportDead(from, "is not sealed, which needs --unsealed") }
+	r.Receiver.Unsealed = func(from crypto.PublicKey) { r.reportDead(from, "is not sealed, and --unsealed was not given") }
 	if !r.Discard {
 		r.Receiver.Unreadable = func(from crypto.PublicKey, _ *client.UnreadableError) { r.reportDead(from, "cannot be read") }
 	}
@@ -31,7 +31,7 @@ func (r *receiver) reportDead(from crypto.PublicKey, why string) {
 	}
 }
 
-// handleJobs is handleLetters for a worker. When ctx ends, it takes no new job, but lets the program finish.
+// handleJobs replaces handleLetters for a worker. When ctx ends, it takes no new job, but lets the running program finish.
 func (r *receiver) handleJobs(ctx context.Context, c *client.Client) error {
 	return r.Explain(ctx, c.Handle(ctx, func(job context.Context, l *client.Letter) error {
 		running, stop := context.WithCancel(r.Console.SecondInterrupt)
@@ -56,7 +56,7 @@ func (r *receiver) handleJobs(ctx context.Context, c *client.Client) error {
 	}, client.MaxAttempts(r.MaxAttempts)))
 }
 
-// awaitDisconnection waits until the connection of a login, or ctx, has ended.
+// awaitDisconnection waits until the connection of the given login has ended, or ctx is done.
 func (r *receiver) awaitDisconnection(ctx context.Context, login int) {
 	for account.NextPoll(ctx) {
 		if status := r.Status(); status.Lost != nil || status.Logins != login {

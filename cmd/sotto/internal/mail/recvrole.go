@@ -63,8 +63,8 @@ func (r *receiver) reportLoss(ctx context.Context, c *client.Client) {
 	}
 }
 
-// followRole claims the mail for recv --follow, which keeps running without it. Beside a pool it calls stop instead, or it
-// would take the jobs as soon as the workers restart.
+// followRole claims the mail for recv --follow, which keeps running even if the claim fails. If the identity has a
+// pool, followRole calls stop instead. Otherwise recv would take the pool's jobs as soon as the workers restart.
 func (r *receiver) followRole(ctx context.Context, c *client.Client, stop context.CancelCauseFunc) {
 	err := r.claim(ctx, c)
 	switch {

@@ -129,7 +129,8 @@ func (r *receiver) reportUnreadableCount(ctx context.Context) {
 	}
 }
 
-// reportUnsealed reports a message that is skipped because it is not sealed. That is no failure, since anybody can send one.
+// reportUnsealed reports a message that is skipped because it is not sealed. The command does not fail because of it,
+// since anybody can send such a message.
 func (r *receiver) reportUnsealed(from crypto.PublicKey) {
 	if r.left.shouldName(from) {
 		r.Console.Warnf("skipped a message that claims to be from %v, because it is not sealed; "+

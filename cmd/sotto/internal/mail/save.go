@@ -24,7 +24,7 @@ type Folder struct {
 	dirErr error // why there is no default directory
 
 	once   sync.Once
-	saveTo func(context.Context, client.FileOffer) (string, error) // kept, since it remembers what Dir holds
+	saveTo func(context.Context, client.FileOffer) (string, error) // reused, since it caches a scan of Dir
 }
 
 // findDir sets the default directory for files. If there is none, that is an error only once a file

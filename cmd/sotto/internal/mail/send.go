@@ -158,7 +158,8 @@ func (s *sender) prepare(ctx context.Context, c *client.Client) error {
 	return c.Pair(ctx, *s.Pairing)
 }
 
-// postOrForget is post, but lets --forget-card also apply to the card in a pairing string if that has expired.
+// postOrForget is like post. With --forget-card, if the recipient's card has expired, it forgets the card and tries
+// again. The option thus also applies to the card in a pairing string.
 func (s *sender) postOrForget(ctx context.Context, c *client.Client, it item) (client.Receipt, error) {
 	receipt, err := s.post(ctx, c, it)
 	if !s.ForgetCard || !errors.Is(err, client.ErrCardExpired) {
@@ -186,7 +187,7 @@ func (s *sender) post(ctx context.Context, c *client.Client, it item) (client.Re
 	return s.SendOrKeep(ctx, c, send)
 }
 
-// conclude takes the result of post. It prints the receipt, sends a large file in parts, or explains the failure.
+// conclude handles the result of post. It prints the receipt, sends a large file in parts, or explains the failure.
 func (s *sender) conclude(ctx context.Context, c *client.Client, it item, receipt client.Receipt, err error) error {
 	switch {
 	case err == nil:

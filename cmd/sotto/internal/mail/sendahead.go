@@ -11,7 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// At most so many items and bytes wait for their receipts together. A larger item goes alone.
+// These limit the items, and their bytes, that can wait for receipts at the same time. An item over bytesInFlight is sent alone.
 const (
 	itemsInFlight = 64
 	bytesInFlight = 1 << 20
@@ -48,8 +48,8 @@ func mustConclude(open []*posting, next item) bool {
 	return len(open) == itemsInFlight || len(open) > 0 && bytes > bytesInFlight
 }
 
-// sendInOrder sends the items and prints their receipts, both in order, and begins none after a failure. The first item goes
-// alone, since most failures would be the same for all. The others do not wait for the receipts of those before them.
+// sendInOrder sends the items and prints their receipts, both in order. After a failure, it starts no further item. The first
+// item is sent alone, since most failures would affect all items. Later items do not wait for the receipts of earlier ones.
 func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item) error {
 	var open []*posting // oldest first
 	var failure error
@@ -65,7 +65,7 @@ func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item
 		p := open[0]
 		open = open[1:]
 		<-p.done
-		if failure != nil && errors.Is(p.err, client.ErrTooLarge) { // it would be sent in parts
+		if failure != nil && errors.Is(p.err, client.ErrTooLarge) { // no transfer in parts is started after a failure
 			s.Console.Warnf("%s was not sent", p.name)
 			continue
 		}
@@ -90,7 +90,7 @@ func (s *sender) sendInOrder(ctx context.Context, c *client.Client, items []item
 	return fmt.Errorf("%w%s", failure, rest(items[begun:]))
 }
 
-// naming adds the item's name to the errors about an unsent message, which conclude leaves without one.
+// naming adds the item's name to the errors that report an unsent message, because conclude does not name the item in them.
 func naming(it item, err error) error {
 	if errors.As(err, new(*account.KeptError)) || errors.Is(err, account.ErrHeldUp) {
 		return fmt.Errorf("%s: %w", it.name, err)
@@ -98,10 +98,11 @@ func naming(it item, err error) error {
 	return err
 }
 
-// begin starts to send an item. It returns when that has ended or the item is in the outbox, so that no later one overtakes it.
+// begin starts to send an item. It returns when the item is in the outbox or the attempt has ended, so that no later
+// item can overtake it.
 func (s *sender) begin(ctx context.Context, c *client.Client, it item) *posting {
 	start := time.Now()
-	earlier := make(map[[16]byte]bool) // those that the clock does not tell from the new one
+	earlier := make(map[[16]byte]bool) // earlier messages whose time does not distinguish them from the new one
 	for _, m := range c.Pending() {
 		if !m.Made.Before(start) {
 			earlier[m.ID] = true

@@ -152,8 +152,9 @@ func (s *sender) loadFile(ctx context.Context, path string) (item, error) {
 	return item{name: filepath.Base(path), path: path, size: info.Size()}, nil
 }
 
-// watchFile returns a function to call once the item is sent. It fails if the file has been rewritten since this call, because
-// the writer may have been halfway through when the file was read. It only warns if the file has grown or been replaced.
+// watchFile returns a function to call once the item is sent. The function returns an error if the file has been
+// rewritten since watchFile was called, because the writer may have been halfway through when the file was read. If
+// the file has grown or been replaced, the function only prints a warning.
 func (s *sender) watchFile(it item) (checkUnchanged func() error) {
 	before, err := os.Stat(it.path)
 	if err != nil { // it is no file, or sending it fails

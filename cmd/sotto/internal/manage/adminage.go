@@ -10,7 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
-// erasesByAge reports whether the subcommand has been given a flag of erasing by age.
+// erasesByAge reports whether the subcommand has been given one of the flags for erasing by age.
 func (a *Admin) erasesByAge() bool { return a.Before != nil || a.DryRun }
 
 // eraseByAge carries out "all --before TIME" for one kind of data. what names the things that erase counts.

@@ -115,7 +115,7 @@ func (a *Admin) since() (time.Time, error) {
 	return pastTime("--since", *a.Since)
 }
 
-// pastTime parses the value of a flag.
+// pastTime parses the value of a flag as a time, and refuses a time in the future.
 func pastTime(flag, value string) (time.Time, error) {
 	now := time.Now()
 	t, err := input.Time(value, now)

@@ -1,7 +1,7 @@
 // Package output turns what programs print into plain text, for commands that send it to people.
 //
-// It removes the escape sequences of terminals, and keeps of a progress line only what a terminal would show in the end.
-// It leaves out and reports the lines that are binary data or not UTF-8.
+// It removes the escape sequences of terminals, and reduces a progress line to what a terminal would finally show. It
+// leaves out and reports the lines that are binary data or not UTF-8.
 package output
 
 import (

@@ -13,8 +13,8 @@ var ErrBinary = errors.New("it is binary data, not text")
 // sampleBytes is how much of the start of an input decides whether it is text.
 const sampleBytes = 512
 
-// checkStart returns a reader of all of r, unless that begins with binary data. It goes by what the first read yields, since
-// the next may not come for a long time.
+// checkStart returns a reader for all of r, or ErrBinary if r begins with binary data. It examines only what the
+// first read yields, since the next read may block for a long time.
 func checkStart(r io.Reader) (io.Reader, error) {
 	buffered := bufio.NewReader(r)
 	_, err := buffered.Peek(1)

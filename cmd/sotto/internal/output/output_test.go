@@ -56,7 +56,7 @@ var texts = []struct{ name, input, want string }{
 	{"like a signature", "BM server down\nGIF89a is broken\n", "BM server down\nGIF89a is broken\n"},
 }
 
-// newReader returns a Reader for an input of which no line is to be refused.
+// newReader returns a Reader that fails the test if it refuses a line.
 func newReader(t *testing.T, r io.Reader) *Reader {
 	return NewReader(r, func(line int) { t.Errorf("line %d was refused", line) })
 }

@@ -43,7 +43,7 @@ type Reader struct {
 }
 
 // NewReader returns a Reader that reads from r only as far as it is asked to, and converts it with [input.NewReader].
-// It leaves out each line that is not UTF-8, and calls refuse with its number.
+// It leaves out each line that is not UTF-8, and calls refuse with the line's number.
 func NewReader(r io.Reader, refuse func(line int)) *Reader {
 	return &Reader{source: input.NewReader(r), refuse: refuse}
 }
@@ -75,7 +75,7 @@ func (r *Reader) Next() (Line, error) {
 		} else {
 			r.isInBinary = isBinary(l.Text)
 		}
-		l.Text = strings.TrimLeft(l.Text, "\x00") // a hole in a log file
+		l.Text = strings.TrimLeft(l.Text, "\x00") // leading NUL bytes are a hole in a log file
 		switch {
 		case r.isInBinary:
 			r.omitted++
@@ -159,8 +159,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Text returns all of an input that is in memory. If any of it is binary, the error is ErrBinary.
-// Otherwise it names the first line that is not UTF-8, if there is one.
+// Text returns the cleaned text of s. If any of s is binary, the error is ErrBinary. Otherwise, if a line is not
+// UTF-8, the error names the first such line.
 func Text(s string) (string, error) {
 	var refusal error
 	r := NewReader(strings.NewReader(s), func(line int) {

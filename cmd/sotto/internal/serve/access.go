@@ -24,7 +24,8 @@ func (s *Service) checkPublic() error {
 	return nil
 }
 
-// ignoredCredential returns the name of a variable that is set and seems to make a relay private, or "".
+// ignoredCredential returns the name of an environment variable that is set, and that the user may expect to make the
+// relay private although serve ignores it. It returns "" if there is none.
 func (s *Service) ignoredCredential() string {
 	for _, name := range []string{"SOTTO_TOKEN", "SOTTO_TOKEN_FILE", "SOTTO_TOKENS_FILE", "SOTTO_HEADER"} {
 		if value, _ := s.Console.LookupEnv(name); value != "" {

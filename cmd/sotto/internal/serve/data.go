@@ -27,8 +27,8 @@ func HoldsData(dir string) bool {
 // usesDisk reports whether the relay has a data directory.
 func (s *Service) usesDisk() bool { return !s.Memory && s.Cluster.URL == "" }
 
-// prepareData gives --data its default, creates that directory, and returns the relay's identity. It precedes the
-// creation of the store, so that a crash cannot leave a store without its identity.
+// prepareData gives --data its default, creates that directory, and returns the relay's identity. It runs before the
+// store is created, so that a crash cannot leave a store without its identity.
 func (s *Service) prepareData(ctx context.Context) (id *crypto.Identity, err error) {
 	switch {
 	case s.usesDisk():
@@ -53,7 +53,7 @@ func (s *Service) prepareData(ctx context.Context) (id *crypto.Identity, err err
 	return s.loadIdentity(ctx)
 }
 
-// defaultData returns the default of --data. If that depends on the key of --identity, it also returns the identity.
+// defaultData returns the default of --data. If the default depends on the key of --identity, it also returns the identity.
 func (s *Service) defaultData(ctx context.Context) (dir string, id *crypto.Identity, err error) {
 	list, _ := s.Console.LookupEnv("STATE_DIRECTORY")
 	if dirs := filepath.SplitList(list); len(dirs) > 0 && dirs[0] != "" {
@@ -73,7 +73,7 @@ func (s *Service) defaultData(ctx context.Context) (dir string, id *crypto.Ident
 	return filepath.Join(parent, name), id, nil
 }
 
-// keyDigits is how much of the key of --identity is in the name of its default directory.
+// keyDigits is how many digits of the key of --identity appear in the name of the default directory.
 const keyDigits = 16
 
 // dataError describes a failure to use the data directory.
@@ -85,8 +85,8 @@ func (s *Service) dataError(err error) error {
 		"to use another, add --data DIR, or to keep nothing across restarts, --memory", err)
 }
 
-// loadIdentity loads or creates the file of --identity. It may be accessible to its group on
-// any system, because container platforms mount secrets that way.
+// loadIdentity loads or creates the file of --identity. The file may be accessible to its group on any system,
+// because container platforms mount secrets that way.
 func (s *Service) loadIdentity(ctx context.Context) (*crypto.Identity, error) {
 	id, err := crypto.LoadSharedIdentity(s.Identity, func(mode fs.FileMode) {
 		s.Log.Warn(input.AccessWarning("the identity file", s.Identity), "file", s.Identity, "mode", fmt.Sprintf("%04o", mode))
@@ -110,8 +110,8 @@ func (s *Service) loadIdentity(ctx context.Context) (*crypto.Identity, error) {
 	return id, err
 }
 
-// storeHasData reports whether there is a store with a message or a value. An earlier release that failed to start has
-// left an empty store without an identity.
+// storeHasData reports whether there is a store with a message or a value. An empty store does not count, because an
+// earlier release that failed to start may have left one without an identity.
 func (s *Service) storeHasData(ctx context.Context) (bool, error) {
 	if s.Data == "" || !console.Exists(StoreDir(s.Data)) {
 		return false, nil

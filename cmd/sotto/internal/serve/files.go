@@ -33,7 +33,7 @@ func (s *Service) openFiles(ctx context.Context, res *resources) error {
 	return nil
 }
 
-// A FilePlace says where a relay keeps the contents of stored files. The values other than UnknownPlace are stored.
+// A FilePlace says where a relay keeps the contents of stored files. All values except UnknownPlace are written to the State.
 type FilePlace string
 
 const (
@@ -55,12 +55,13 @@ func RecordedFilePlace(ctx context.Context, state inbox.State) (FilePlace, error
 	case place == InStore || place == InBucket:
 		return place, nil
 	}
-	return UnknownPlace, errors.New("the store's record of where its files are is invalid; start the relay, which writes it again")
+	return UnknownPlace, errors.New("the store has an invalid record of its files' location; start the relay to rewrite it")
 }
 
-// checkFilePlace refuses a store whose files are in a bucket that --files does not name. Their readers would take them for lost.
+// checkFilePlace refuses a store whose files are in a bucket if --files is not given. Otherwise clients would
+// conclude that the files are lost.
 func (s *Service) checkFilePlace(ctx context.Context, db *disk.DB) error {
-	place, _ := RecordedFilePlace(ctx, db.State()) // recordFilePlace repairs it
+	place, _ := RecordedFilePlace(ctx, db.State()) // recordFilePlace repairs an invalid record
 	if place != InBucket || s.Files != "" || s.limits.noFiles || LocalFiles(s.Data) != "" {
 		return nil
 	}
@@ -72,7 +73,8 @@ func (s *Service) checkFilePlace(ctx context.Context, db *disk.DB) error {
 		filepath.Join(StoreDir(s.Data), "files"))
 }
 
-// recordFilePlace updates the record of a store on disk. A failure does not stop the relay, which must start on a full disk.
+// recordFilePlace records in a store on disk where its files are. A failure does not stop the relay, which must start
+// on a full disk.
 func (s *Service) recordFilePlace(ctx context.Context, res *resources) {
 	if !s.usesDisk() || s.limits.noFiles {
 		return

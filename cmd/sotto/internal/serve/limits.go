@@ -110,7 +110,7 @@ func (l *Limits) set(name, value string) error {
 	if name == "file-ttl" {
 		ttl, err := input.Duration(value)
 		if l.noFiles = err == nil && ttl == 0; l.noFiles {
-			l.Relay.FileTTL = expiry.BriefFiles // a lifetime that is set, so that stored files keep their dates
+			l.Relay.FileTTL = expiry.BriefFiles // an explicit lifetime keeps stored files from being extended
 			return nil
 		}
 	}

@@ -31,7 +31,7 @@ type preset struct {
 	sizeLimits []string // values of --limit
 	rateLimits []string // values of --limit that --limits off lifts
 
-	contacts string // default of --contacts on a private relay; a public one then needs the flag
+	contacts string // the default of --contacts on a private relay; if set, a public relay requires the flag
 	allowV1  bool   // default of --allow-v1
 	openMesh bool   // any relay may link, peers introduce relays, and anybody may ask who is connected
 }

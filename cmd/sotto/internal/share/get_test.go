@@ -54,8 +54,8 @@ func tarOf(t testing.TB, headers ...tar.Header) []byte {
 	return b.Bytes()
 }
 
-// receive unpacks the content of a link or of a transfer into a new folder, and returns the modes of all that is then in
-// its parent.
+// receive unpacks the content of a link or of a transfer into a new folder, and returns the modes of everything that
+// the folder's parent then contains.
 func receive(t *testing.T, isLink bool, content []byte) (map[string]fs.FileMode, error) {
 	parent := t.TempDir()
 	d, tree := beginIn(t, filepath.Join(parent, "target"), offered)

@@ -69,8 +69,8 @@ func (b *noticeBoard) show(n notice) {
 	}
 }
 
-// announce shows a notice on this side, and on the other unless this is a download. It fails if the entry is all
-// that is offered.
+// announce shows a notice on this side and, unless this is a download, on the other side. It fails if the notice is
+// about a skipped entry, and that entry is all that is offered.
 func (l *link) announce(n notice, o *offer) error {
 	if len(o.Items) == 1 && len(o.Text) == 0 && string(n.Path) == o.title() && n.Reason != "" {
 		return fmt.Errorf("cannot transfer %s: %s", n.Path, n.Reason)

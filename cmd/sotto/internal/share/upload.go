@@ -258,7 +258,7 @@ func (u *uploader) advise(ref files.Ref, id string, relay *frame.Capabilities, n
 	u.Console.Warnf("to erase the file earlier, run this, and keep its code private: %s", u.revokeCommand(ref))
 }
 
-// isPrivate reports whether not everybody can log in at the relay.
+// isPrivate reports whether the relay restricts who can log in.
 func isPrivate(relay *frame.Capabilities) bool {
 	return slices.Contains(relay.Features, fileframe.PrivateFilesFeature)
 }
