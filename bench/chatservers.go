@@ -49,7 +49,7 @@ func openClusterChats(t *trial) (chatServer, error) {
 	return connectRawChats(t, nodes)
 }
 
-// startCluster returns the nodes. The trial's CPU time is then that of the nodes and the database.
+// startCluster returns the nodes. The trial then measures the CPU time of the nodes and the database.
 func startCluster(t *trial) ([]*server, error) {
 	database, flags, err := startPostgres(t, &pgtest.Options{Fsync: true})
 	if err != nil {

@@ -24,7 +24,7 @@ func (o sottoClients) openService(t *trial) (pair, error) {
 	return servicePair{p, service.New(p.sender, nil, nil)}, nil
 }
 
-// serve has agent answer each request of the sender with a copy of it.
+// serve makes agent answer each request from the sender with a copy of the request.
 func (p servicePair) serve(agent *client.Client) {
 	s := service.New(agent, channel.Allow(p.sender.Key()), nil)
 	s.Handle(subject, func(_ context.Context, r *service.Request) ([]byte, error) { return r.Body, nil })
@@ -42,8 +42,9 @@ func (p servicePair) calls() (func([]byte) ([]byte, error), error) {
 	return func(body []byte) ([]byte, error) { return p.request(p.to, body) }, nil
 }
 
-// idleAgents measures requests, one at a time, whose agents must first dial a channel for the answer. An agent closes that
-// channel after an idle minute. To save the wait, each is asked only once, after a job that has set up all but the channel.
+// idleAgents measures requests, one at a time, to agents that must first dial a channel for the answer. An agent
+// closes its channel after an idle minute. To avoid waiting that long, each agent is asked only once, after a job
+// that has set up everything except the channel.
 var idleAgents = withPair(sottoClients{}.openService, func(t *trial, opened pair) (sample, error) {
 	p := opened.(servicePair)
 	m := newMessage(messageSize, 0)

@@ -38,7 +38,7 @@ func newJob(producer int) message {
 	return m
 }
 
-// jobID returns what tells a job from all others: its number and its producer.
+// jobID returns a string that identifies a job, made of its number and its producer.
 func jobID(job message) string {
 	return hex.EncodeToString(job[:8]) + hex.EncodeToString(job[messageSize-1:])
 }

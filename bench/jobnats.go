@@ -91,7 +91,7 @@ func publishAsync(p *natsProducer, jobs []message) error {
 	return nil
 }
 
-// publishEachWithID has JetStream drop repeats, as sotto does with an idempotency key.
+// publishEachWithID makes JetStream drop repeats, as sotto does with an idempotency key.
 func publishEachWithID(p *natsProducer, jobs []message) error {
 	for _, job := range jobs {
 		_, err := p.js.Publish(p.t.ctx, subject, p.seal(job), jetstream.WithMsgID(jobID(job)))

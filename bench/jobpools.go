@@ -22,7 +22,7 @@ var (
 func manyPostponed(t *trial) int { return t.postponed }
 func fewPostponed(t *trial) int  { return t.postponed / 100 }
 
-// onceChecker is jobChecker for the jobs of one producer, which may come in any order and at the same time.
+// onceChecker is like jobChecker, for the jobs of one producer, which may come in any order and at the same time.
 func onceChecker(t *trial, f *flow) func([]byte) {
 	want := newJob(0)
 	var mu sync.Mutex
@@ -48,8 +48,8 @@ func onceChecker(t *trial, f *flow) func([]byte) {
 // sottoPool selects how workers share the jobs of user 0. They have no Store, and the producer has one.
 type sottoPool struct {
 	workers   int
-	ordered   bool // the one worker is no pool
-	inCluster bool // of three nodes, which the clients take in turn
+	ordered   bool // there is one ordinary worker instead of a pool
+	inCluster bool // use three nodes, over which the clients are spread in turn
 	mayRepeat bool
 	slow      bool // each job takes slowJobTime
 	postponed func(*trial) int

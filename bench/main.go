@@ -67,7 +67,7 @@ type settings struct {
 	invitations  int // that a stranger stores for one key
 
 	postponed int // jobs of a pool
-	agents    int // that are asked once each; fewer than a client keeps channels for
+	agents    int // each is asked once; fewer than the number of channels that a client keeps
 
 	crowd    int // members who download the same posts
 	postSize int // over 128 KiB, so that each post has a reply of its own

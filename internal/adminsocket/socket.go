@@ -1,5 +1,5 @@
-// Package adminsocket connects sotto admin to a running relay. A [Socket] offers the operations of package admin to local
-// programs, and a [Client] calls them there.
+// Package adminsocket connects sotto admin to a running relay. A [Socket] offers the operations of package admin to
+// local programs, and a [Client] calls them through the socket.
 package adminsocket
 
 import (

@@ -18,7 +18,8 @@ func VerifyAck(r *frame.Receipt, sender, recipient crypto.PublicKey) error {
 	return crypto.Verify(recipient, wire.AckProof(sender, r.ID), &r.Signature)
 }
 
-// HasToken reports whether such a receipt names recipient, and has a letter's token in place of the signature.
+// HasToken reports whether a receipt for an acknowledged message names recipient, and has the letter's token in place
+// of the signature.
 func HasToken(r *frame.Receipt, recipient crypto.PublicKey, token crypto.ReceiptToken) bool {
 	var want [64]byte
 	copy(want[:], token[:])

@@ -53,9 +53,9 @@ type ClientOptions struct {
 	// "Secondary sessions"). If the relay grants it, Client.Relay has handshake.FeatureSecondary.
 	Secondary bool
 
-	// Standby asks for a session that is the primary one whenever there is no other (spec native.md,
-	// "Standby sessions"). If the relay grants it, Client.Relay has handshake.FeatureStandby. Set Secondary
-	// too. With Yielding, the session leaves the role to standby sessions without that option.
+	// Standby asks for a session that becomes the primary session whenever there is no other primary session (spec
+	// native.md, "Standby sessions"). If the relay grants it, Client.Relay has handshake.FeatureStandby. Set
+	// Secondary too. With Yielding, the session leaves the role to standby sessions without that option.
 	Standby, Yielding bool
 
 	// Worker asks for a standby session that is a worker of a pool (spec pools.md). If the relay grants it,
@@ -312,7 +312,8 @@ func (c *Client) Receive() (frame.Brep, error) {
 // the next session. Acknowledgements are written in batches.
 func (c *Client) Ack(m *frame.Brep) { c.ack(m, crypto.ReceiptToken{}, true) }
 
-// AckWithToken is like Ack, but returns the token that was in the message instead of a signature, if the relay allows that.
+// AckWithToken is like Ack, but proves the acknowledgement with the message's token instead of a signature, if the
+// relay allows tokens.
 func (c *Client) AckWithToken(m *frame.Brep, token crypto.ReceiptToken) { c.ack(m, token, true) }
 
 // Skip is like Ack, but the relay keeps the message for the next session and only frees its
@@ -323,12 +324,12 @@ func (c *Client) Skip(m *frame.Brep) {
 	}
 }
 
-// Work sends a worker's frame about the job with an id. Like Ack, it never blocks or fails.
+// Work sends a WORK frame about the job with the given ID. Like Ack, it never blocks or fails.
 func (c *Client) Work(id [16]byte, work poolwire.Work) {
 	c.out.answer(frame.TypeWork, id, work.Append(nil))
 }
 
-// ack is AckWithToken. If now is false the acknowledgement may wait for others.
+// ack implements AckWithToken. If now is false, the acknowledgement may be delayed, to be sent together with others.
 func (c *Client) ack(m *frame.Brep, token crypto.ReceiptToken, now bool) {
 	if c.legacy() || !isKept(m) {
 		return

@@ -104,7 +104,8 @@ func isWindowsDevice(name string) bool {
 	return isPort && utf8.RuneCountInString(digit) == 1 && strings.Contains("0123456789¹²³", digit)
 }
 
-// ReceivedName escapes a name that its sender did not. A path stays as it is, to be refused.
+// ReceivedName escapes a name that its sender has not escaped. A name with a backslash or over 255 bytes is returned
+// unchanged, so that it is refused later.
 func ReceivedName(name string) string {
 	if strings.Contains(name, `\`) || len(name) > 255 {
 		return name

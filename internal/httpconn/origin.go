@@ -23,10 +23,11 @@ type Origins struct {
 	listed map[string]bool // nil if the list is empty
 	hasAny bool
 	log    *slog.Logger // may be nil
-	logged atomic.Int64 // the minute of the last warning, since 1970
+	logged atomic.Int64 // the time of the last warning, in minutes since 1970
 }
 
-// NewOrigins takes origins such as https://example.org, or AnyOrigin. Other entries match nothing. log may be nil.
+// NewOrigins returns the Origins for a list of origins such as https://example.org, or AnyOrigin. Other entries match
+// nothing. log may be nil.
 func NewOrigins(list []string, log *slog.Logger) *Origins {
 	o := &Origins{hasAny: slices.Contains(list, AnyOrigin), log: log}
 	if len(list) > 0 {
@@ -48,8 +49,9 @@ func (o *Origins) lists(origin string) bool {
 	return o.hasAny || o.listed[normal]
 }
 
-// AdmitCookie returns false if a browser has sent r with a cookie for a page of another host that is not listed. Middleware
-// may have taken that cookie for a login, with which the page would act as the user. At most one refusal a minute is logged.
+// AdmitCookie reports whether r may be served. It returns false if a browser has sent r with a cookie, on behalf of a
+// page that is on another host and is not listed. Middleware may treat the cookie as a login, and the page could then
+// act as the user. At most one refusal a minute is logged.
 func (o *Origins) AdmitCookie(r *http.Request) bool {
 	if r.Header.Get("Cookie") == "" {
 		return true
@@ -67,8 +69,8 @@ func (o *Origins) AdmitCookie(r *http.Request) bool {
 	return false
 }
 
-// pageOf returns the origin of the page that has caused r, "null" if that is hidden, or "" if there is none. A GET for an
-// image, a frame or a link has no Origin header.
+// pageOf returns the origin of the page that has caused r. It returns "null" if the browser hides the origin, and "" if no other
+// page has caused r. It also looks at other headers than Origin, which is missing from a GET for an image, a frame or a link.
 func pageOf(r *http.Request) string {
 	if origin := r.Header.Get("Origin"); origin != "" {
 		return origin
@@ -86,8 +88,8 @@ func pageOf(r *http.Request) string {
 	return ""
 }
 
-// isOwnPage reports whether origin has the host that r was sent to. Cookies ignore ports. X-Forwarded-Host needs no trusted
-// proxy, because a page cannot add it to a request that has another host's cookies.
+// isOwnPage reports whether origin has the host that r was sent to. It ignores ports, as cookies do. X-Forwarded-Host is
+// believed even without a trusted proxy, because a page cannot add that header to a request that has another host's cookies.
 func isOwnPage(r *http.Request, origin string) bool {
 	page, err := url.Parse(origin)
 	if err != nil || page.Hostname() == "" {

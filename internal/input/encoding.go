@@ -18,7 +18,7 @@ var ErrEncoding = errors.New("not UTF-8, or has a NUL byte; convert it from its 
 // EncodingError returns the error for a line that is not text. The first line has the number 1.
 func EncodingError(line int) error { return fmt.Errorf("line %d: %w", line, ErrEncoding) }
 
-// IsText reports whether s is UTF-8 without NUL bytes. Those are a sign of UTF-16 that has no byte order mark.
+// IsText reports whether s is UTF-8 without NUL bytes. NUL bytes are a sign of UTF-16 that has no byte order mark.
 func IsText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
 // NewReader returns a reader that removes the byte order mark from the start of r, and converts UTF-16 to UTF-8 if the
@@ -27,7 +27,8 @@ func NewReader(r io.Reader) io.Reader {
 	return transform.NewReader(r, &prompt{Transformer: unicode.BOMOverride(transform.Nop)})
 }
 
-// A prompt keeps [unicode.BOMOverride] from waiting for a third byte after a shorter first line, such as "1\n" in a live stream.
+// A prompt is a Transformer that keeps [unicode.BOMOverride] from waiting for a third byte if the first line is
+// shorter than that, such as "1\n" in a live stream.
 type prompt struct {
 	transform.Transformer
 	hasBegun bool

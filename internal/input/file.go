@@ -26,8 +26,9 @@ func ReadFile(path string, limit int64) (string, error) {
 	return text, CheckFile(path, text)
 }
 
-// ReadFileAndInfo is like [ReadFile], and also describes the file that it has read, whatever path names by then.
-// It keeps invalid UTF-8, so the caller uses [CheckFile] unless it checks each line, or the file may have stored paths.
+// ReadFileAndInfo is like [ReadFile], but also returns the FileInfo of the file that it has read, even if path names
+// another file by then. It does not refuse invalid UTF-8. The caller should use [CheckFile], unless it checks each
+// line itself or the file may contain stored paths.
 func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -43,8 +44,8 @@ func ReadFileAndInfo(path string, limit int64) (string, fs.FileInfo, error) {
 }
 
 // ReadSecret is like [ReadFile], but refuses a file that other users can access. If warn is not nil, it accepts a file
-// that its group can read or write, or that anybody can read on a read-only mount, and calls warn with the mode.
-// The group's access is also accepted without warn where [HasFSGroup] explains it. Permissions are not checked on Windows.
+// that its group can read or write, or that anybody can read on a read-only mount, and calls warn with the mode. The
+// group's access is also accepted without warn if [HasFSGroup] explains it. Permissions are not checked on Windows.
 func ReadSecret(path string, limit int64, warn func(fs.FileMode)) (string, error) {
 	f, err := Open(path)
 	if err != nil {
@@ -165,7 +166,8 @@ func Decode(data []byte) (string, error) {
 	return text, checkLines(text)
 }
 
-// endLines ends every line with "\n" and refuses NUL bytes, in a converted part of a file that follows some lines.
+// endLines ends every line of data with "\n", and refuses NUL bytes. data is a converted part of a file. linesBefore
+// is the number of lines that precede it, for the line number in an error.
 func endLines(data []byte, linesBefore int) (string, error) {
 	text := lineEnds.Replace(string(data))
 	if before, _, found := strings.Cut(text, "\x00"); found {
@@ -185,7 +187,8 @@ func CheckFile(path, text string) error {
 	return nil
 }
 
-// checkLines ignores comments. A name in one must not make the reload of a list fail, which would keep revoked keys valid.
+// checkLines refuses invalid UTF-8, except in comments. A badly encoded name in a comment must not make the reload of
+// a list fail, since revoked keys would then stay valid.
 func checkLines(text string) error {
 	for line := range Lines(text) {
 		if !utf8.ValidString(line.Text) {

@@ -7,8 +7,8 @@ import (
 	"runtime"
 )
 
-// HasFSGroup reports whether Kubernetes' fsGroup explains the group's access to a directory and its files: this process is in
-// a pod, and the directory has the setgid bit. One that everybody can write to does not count.
+// HasFSGroup reports whether Kubernetes' fsGroup explains the group's access to a directory and its files: this
+// process is in a pod, and the directory has the setgid bit. A directory that everybody can write to does not count.
 func HasFSGroup(dir string) bool {
 	if os.Getenv("KUBERNETES_SERVICE_HOST") == "" {
 		return false

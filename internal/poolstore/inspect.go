@@ -9,7 +9,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/expiry"
 )
 
-// Recipients is store.Recipients, with dead jobs under their keys, and without finished ones.
+// Recipients is like store.Recipients, but counts dead jobs under the address of their pool, and leaves out finished jobs.
 func Recipients(ctx context.Context, store inbox.Inspector) ([]inbox.Recipient, error) {
 	all, err := store.Recipients(ctx)
 	if err != nil {
@@ -24,7 +24,7 @@ func Recipients(ctx context.Context, store inbox.Inspector) ([]inbox.Recipient, 
 			r.Address.Realm = expiry.LetterRealm
 			r.Dead = r.Messages
 		}
-		if waiting, ok := merged[r.Address]; ok { // whose realm comes first
+		if waiting, ok := merged[r.Address]; ok { // the waiting jobs, whose realm is listed first
 			r.Messages += waiting.Messages
 			r.Bytes += waiting.Bytes
 			if waiting.Oldest.Before(r.Oldest) {
@@ -36,7 +36,7 @@ func Recipients(ctx context.Context, store inbox.Inspector) ([]inbox.Recipient, 
 	return slices.SortedFunc(maps.Values(merged), func(a, b inbox.Recipient) int { return a.Address.Compare(b.Address) }), nil
 }
 
-// Messages is store.Messages, followed by the address's dead jobs.
+// Messages is like store.Messages, but appends the address's dead jobs.
 func Messages(ctx context.Context, store inbox.Inspector, a inbox.Address) ([]inbox.Message, error) {
 	all, err := store.Messages(ctx, a)
 	if err != nil || !mayHavePool(a) {
@@ -50,8 +50,8 @@ func Messages(ctx context.Context, store inbox.Inspector, a inbox.Address) ([]in
 	return all, err
 }
 
-// WithoutFinished subtracts the entries for finished jobs, which are no messages, from the totals of a store. It leaves the
-// totals as they are if the store is no [inbox.Meter].
+// WithoutFinished subtracts the entries for finished jobs, which are not messages, from the totals of a store. It
+// leaves the totals unchanged if the store is not an [inbox.Meter].
 func WithoutFinished(ctx context.Context, store inbox.Store, entries int, bytes int64) (int, int64, error) {
 	meter, ok := inbox.As[inbox.Meter](store)
 	if !ok {

@@ -12,7 +12,7 @@ const (
 	typeAhead = 64 << 10 // bytes
 )
 
-// invalidByte is a noncharacter that stands for a byte which is not UTF-8, while term.Terminal has the line.
+// invalidByte is a noncharacter that stands for a byte which is not UTF-8, while the line is being edited in term.Terminal.
 const invalidByte = '\uFFFF'
 
 // A device is the terminal as term.Terminal sees it. It reads ahead, so that Ctrl-C works while the

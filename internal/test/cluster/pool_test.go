@@ -50,7 +50,7 @@ func TestPoolSurvivesKills(t *testing.T) {
 	})
 }
 
-// buildNodeWorker returns its command line.
+// buildNodeWorker builds the worker for Node.js, and returns its command line.
 func buildNodeWorker(t *testing.T) []string {
 	const sdk = "../../../sdk/js"
 	npm := func(args ...string) {
@@ -136,7 +136,8 @@ func sumOf(nodes []*servetest.Process, metric string) (sum int) {
 	return sum
 }
 
-// awaitIdle waits until the relay has had no live job for a second. For a moment, a job is in none of the metric's states.
+// awaitIdle waits until the relay has had no live job for a second. A single reading is not enough, because a job is
+// briefly in none of the metric's states.
 func awaitIdle(t *testing.T, nodes []*servetest.Process) {
 	since := time.Now()
 	servetest.Eventually(t, "no job is left", func() bool {
@@ -147,7 +148,7 @@ func awaitIdle(t *testing.T, nodes []*servetest.Process) {
 	})
 }
 
-// deadJobs returns them by their numbers.
+// deadJobs returns the dead jobs by their numbers.
 func deadJobs(t *testing.T, c *client.Client) map[int]*client.Letter {
 	dead := make(map[int]*client.Letter)
 	for l, err := range c.DeadLetters(t.Context()) {
@@ -164,14 +165,14 @@ func deadJobs(t *testing.T, c *client.Client) map[int]*client.Letter {
 type killedPool struct {
 	t           *testing.T
 	id          *crypto.Identity
-	interrupted int          // runs
-	ended       atomic.Int64 // runs
+	interrupted int          // the number of interrupted runs
+	ended       atomic.Int64 // the number of ended runs
 
 	mu   sync.Mutex
-	done map[int]int // how often, for each job
+	done map[int]int // how often each job was done
 }
 
-// produce sends jobs until stop is called, which returns their number.
+// produce sends jobs until stop is called. stop returns the number of jobs sent.
 func (p *killedPool) produce(node *servetest.Process, random *rand.Rand) (stop func() int) {
 	const backlog = 200
 	producer := servetest.Connect(p.t, testenv.Identity(p.t), ws.Dialer(node.URL(), nil))

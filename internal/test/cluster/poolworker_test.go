@@ -19,7 +19,7 @@ import (
 // This file has the worker of TestPoolSurvivesKills, which sdk/js/test/killedworker.ts mirrors.
 
 const (
-	workerEnv      = "TEST_POOL_WORKER" // its workerSettings
+	workerEnv      = "TEST_POOL_WORKER" // holds the worker's workerSettings
 	workerAttempts = 3
 )
 

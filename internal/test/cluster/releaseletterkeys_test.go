@@ -19,7 +19,8 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-// A released device takes over from a current one, and cannot open the letter that waits. Its sender seals that again.
+// A device of the latest release takes over from a current device, and cannot open the waiting letter. The sender
+// then seals the letter again.
 func TestReleasedDeviceTakesOver(t *testing.T) {
 	t.Parallel()
 	released := compat.Program(t)
@@ -42,7 +43,7 @@ func TestReleasedDeviceTakesOver(t *testing.T) {
 	})
 }
 
-// takeOver has the relays of the sender, the current device and the released one.
+// takeOver runs the test with the given relays for the sender, the current device and the released device.
 func takeOver(t *testing.T, released string, senderAt, currentAt, releasedAt *servetest.Process) {
 	ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
 
-// Current nodes take over the PostgreSQL schema of a released one, with its waiting letters and its groups.
+// Current nodes take over the PostgreSQL schema of a node of an earlier release, with its waiting letters and its groups.
 func TestReleasedSchema(t *testing.T) {
 	t.Parallel()
 	withClusters := compat.Commits[1:]

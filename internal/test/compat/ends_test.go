@@ -37,7 +37,8 @@ func TestReleasedEndedGroupIsNotListed(t *testing.T) {
 	})
 }
 
-// The former relay's roster lacks both bob and the neighbour. Only the client's record of the move tells them apart.
+// The former relay's roster lacks both bob and the neighbour. Only the client's record of the move tells bob, who was
+// removed there, from the neighbour, who joined at the new relay.
 func TestReleasedMoveSparesNewcomers(t *testing.T) {
 	withEnds(t, func(ctx context.Context, t *testing.T, r *privateRig) {
 		destination := newRig(t, "destination", mesh.Config{Identity: identity(70)})

@@ -62,7 +62,8 @@ func hostedGroup(r *rig) *client.Group {
 	return member.Group(identity(10).Public(), crypto.GroupID(must(os.ReadFile("hosted"))))
 }
 
-// unpackWithTimes also gives the stored files the time of their upload, which the archive lacks.
+// unpackWithTimes unpacks a folder of the latest release, and gives the stored files the time of their upload, which
+// the archive lacks.
 func unpackWithTimes(t *testing.T, folder string) {
 	t.Chdir(unpackFolder(t, Latest, folder))
 	for _, segment := range must(filepath.Glob("relay/files/*/*/*")) {
@@ -78,7 +79,7 @@ func serve(t *testing.T, s *relay.Server) *rig {
 	return r
 }
 
-// runOnDisk runs a relay at an age of its store, for the duration of check.
+// runOnDisk runs a relay for the duration of check, at a time when its store has the given age.
 func runOnDisk(t *testing.T, age time.Duration, limits relay.Limits, check func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(written) + age)
@@ -89,12 +90,13 @@ func runOnDisk(t *testing.T, age time.Duration, limits relay.Limits, check func(
 	})
 }
 
-// awaitPurge returns once a store that has been closed for long trusts the clock, and the relay has cleaned it.
+// awaitPurge waits long enough for a store that was closed for a long time to trust the clock again, and for the
+// relay to purge it.
 func awaitPurge(*testing.T, *rig) { time.Sleep(62 * time.Minute) }
 
 func TestReleasedStoreLastsOnDisk(t *testing.T) {
 	testenv.Long(t)
-	// With these, the second run extends nothing, and so shows what the first has written.
+	// With these limits, the second run extends nothing, and so shows what the first run has written.
 	set := relay.Limits{LogTTL: day, FileTTL: day, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: day}}}
 	for name, c := range agedChecks {
 		t.Run(name, func(t *testing.T) {
@@ -132,7 +134,7 @@ func TestExtendedChatSaysWhetherEntriesMayHaveExpired(t *testing.T) {
 	}
 }
 
-// The clock is the real one here, by which all former lifetimes have passed.
+// This test uses the real clock, according to which all former lifetimes have passed.
 func TestReleasedStoreLastsInPostgreSQL(t *testing.T) {
 	testenv.Long(t)
 	require.Greater(t, time.Since(written), 90*day)

@@ -25,7 +25,8 @@ var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
 
-// WithFiles lists the releases that have stored files, invitation links, pushes, resumed transfers and the command group.
+// WithFiles lists the releases that support stored files, invitation links, pushes, resumed transfers and the command
+// sotto group.
 var WithFiles = Commits[3:]
 
 // WithDevices lists the releases that have the shared client store, standby sessions, lasting cards, records, guests
@@ -35,7 +36,8 @@ var WithDevices, WithoutDevices = Commits[4:], Commits[:4]
 // WithMoves lists the releases that have signed moves, deadlines, batches, read-only groups and uploaders of files.
 var WithMoves = Commits[5:]
 
-// WithEnds lists the releases that mark the rosters of ended groups, and whose clients store whom a move has taken along.
+// WithEnds lists the releases that mark the rosters of ended groups, and whose clients record which members a move
+// has taken along.
 var WithEnds = Commits[6:]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
@@ -70,8 +72,8 @@ var enabled = flag.Bool("release", false, "build the released programs from the 
 // It skips the test unless the flag -release is set.
 func Program(t *testing.T) string { return build(t, Latest, "") }
 
-// All runs test as a subtest for each of the commits, with the path of that release's program. It is for tests in which
-// the release writes and stops, and the current code then opens its data. They are skipped unless the flag -release is set.
+// All runs test as a subtest for each of the commits, with the path of that release's program. It is for tests in which the
+// release writes and stops, and the current code then opens its data. The subtests are skipped unless the flag -release is set.
 func All(t *testing.T, commits []string, test func(t *testing.T, program string)) {
 	for _, commit := range commits {
 		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, "")) })
@@ -81,8 +83,9 @@ func All(t *testing.T, commits []string, test func(t *testing.T, program string)
 // building keeps parallel tests from compiling the same release at once.
 var building sync.Mutex
 
-// build returns a commit's build of a main package with the given source, or of cmd/sotto if that is empty. Since a commit
-// never changes, the program is kept in the user's cache directory, where other test processes may be building it too.
+// build builds a main package against a commit, and returns the program's path. source is the package's source, or
+// empty for cmd/sotto. Since a commit never changes, the program is kept in the user's cache directory, where other
+// test processes may be building it too.
 func build(t *testing.T, commit, source string) string {
 	if !*enabled {
 		t.Skip("needs -release")

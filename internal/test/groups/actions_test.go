@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// act begins a random action now and then, each on a goroutine of its own, and repeats none because it has failed.
+// act starts a random action now and then, each on its own goroutine. It never repeats an action that has failed.
 func (d *device) act(dice sim.Dice) {
 	actions := []func(*run, sim.Dice){
 		(*run).append, (*run).append, (*run).postSeveral,
@@ -33,7 +33,7 @@ func (d *device) act(dice sim.Dice) {
 	}
 }
 
-// somePatience returns for how long a caller waits. Three in four have no limit.
+// somePatience returns how long a caller waits. Three times in four it returns zero, which means no limit.
 func somePatience(dice sim.Dice) time.Duration { return sim.Pick(dice, 0, 0, 0, 500*time.Millisecond) }
 
 func (r *run) append(dice sim.Dice) { r.appendWithin(somePatience(dice)) }
@@ -78,12 +78,13 @@ func (r *run) postSeveral(dice sim.Dice) {
 	}
 }
 
-// isAdmin reports whether the device takes its person for the owner or an admin.
+// isAdmin reports whether the device believes that its person is the owner or an admin.
 func (r *run) isAdmin() bool {
 	return r.person == r.world.owner() || slices.Contains(r.group.Admins(), r.person.key)
 }
 
-// anybody returns a person other than the owner and the device's own, or nil if the device has no say.
+// anybody returns a person other than the owner and the device's own person. It may return nil, and always does if
+// the device may not change the members.
 func (r *run) anybody(dice sim.Dice) *person {
 	p := sim.Pick(dice, r.world.people[1:]...)
 	if !r.isAdmin() || p == r.person {
@@ -125,7 +126,7 @@ func (r *run) startManyEpochs(dice sim.Dice) {
 	}
 }
 
-// members returns those whom the device takes for members, without the owner.
+// members returns the people whom the device believes to be members, without the owner.
 func (r *run) members() (found []*person) {
 	keys := r.group.Members()
 	for _, p := range r.world.people {
@@ -286,7 +287,7 @@ func (r *run) burst(dice sim.Dice, place string, send func([]byte, ...client.Sen
 	r.flush(queued)
 }
 
-// flush ends the calls whose messages were only queued.
+// flush calls Flush, and then records the end of the calls that only queued their messages.
 func (r *run) flush(queued []*call) {
 	if len(queued) == 0 {
 		return
@@ -300,7 +301,7 @@ func (r *run) flush(queued []*call) {
 	}
 }
 
-// subscribeAgain adds a subscription that overlaps the run's first.
+// subscribeAgain adds a subscription that overlaps the run's first subscription.
 func (r *run) subscribeAgain(dice sim.Dice) {
 	if dice.OneIn(3) {
 		r.subscribe(sim.Pick(dice, "state/#", "state/+", "+/+"))

@@ -24,7 +24,7 @@ type person struct {
 	key     crypto.PublicKey
 	devices []*device
 
-	hesitation time.Duration // before it accepts an invitation
+	hesitation time.Duration // how long the person waits before accepting an invitation
 }
 
 // forEver is the hesitation of somebody who leaves invitations open, and so joins only by links.
@@ -82,7 +82,8 @@ func (w *world) addPerson(number int) {
 	count := sim.Pick(w.dice, 1, 1, 2)
 	for i := range count {
 		d := &device{world: w, person: p, name: fmt.Sprint(p.name, i)}
-		if len(w.devices) == 0 || !w.dice.OneIn(5) { // the first creates the group in an earlier run
+		// The first device needs a Store, since it creates the group in an earlier run.
+		if len(w.devices) == 0 || !w.dice.OneIn(5) {
 			d.store = inbox.NewMemoryState(nil)
 		} else {
 			w.Note("%s has no store", d.name)
@@ -167,7 +168,7 @@ func (d *device) stop(how ending) {
 	r.cancel()
 }
 
-// within returns a context for a call of the run, which ends with the run or after d, unless that is zero.
+// within returns a context for a call of the run, which ends with the run or, unless d is zero, after d.
 func (r *run) within(d time.Duration) (context.Context, context.CancelFunc) {
 	if d == 0 {
 		return context.WithCancel(r.ctx)

@@ -11,7 +11,8 @@ type exception struct {
 	applies func(*world, breach) bool
 }
 
-// exceptions lists all that the specification allows in spite of the rules. An entry should be no wider than the sentence there.
+// exceptions lists everything that the specification allows in spite of the rules. An entry should allow no more than
+// its sentence in the specification.
 var exceptions = []exception{
 	{
 		"a message to the group's room whose sender has been removed since",
@@ -74,8 +75,8 @@ var exceptions = []exception{
 	},
 }
 
-// isAdmittedInSpiteOf reports whether a request accounts for a person's membership, because all exits since are leavings
-// that have an excuse.
+// isAdmittedInSpiteOf reports whether an earlier request to join explains a person's membership, although the person
+// has left since. Every exit since the request must be a departure for which isExcused returns true.
 func (w *world) isAdmittedInSpiteOf(b breach, isExcused func(request, leave *call, admission *era) bool) bool {
 	admission, until := b.era, never
 	if admission != nil {
@@ -94,7 +95,7 @@ func (w *world) isAdmittedInSpiteOf(b breach, isExcused func(request, leave *cal
 	})
 }
 
-// lastAdmission returns the roster that has given a member its present epoch of joining.
+// lastAdmission returns the roster in which a member's present membership began.
 func (w *world) lastAdmission(p *person) *era {
 	present, _ := w.lastEra().Member(p.key)
 	return w.rosters[slices.IndexFunc(w.rosters, func(e *era) bool { return slices.Contains(e.Members, present) })]

@@ -12,7 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/sim"
 )
 
-// faultyTime is for how long faults and actions begin.
+// faultyTime is the period during which new faults and actions begin.
 const faultyTime = 2 * time.Minute
 
 // A fault returns when it is over. It gets the lock of what it affects, so that this has only one such fault at a time.
@@ -21,8 +21,8 @@ type fault struct {
 	cause func()
 }
 
-// causeFaults causes some kinds of faults, which may overlap, and returns when all are over. Some come at random times, and
-// others while a call is on its way, which few would hit by chance.
+// causeFaults causes some kinds of faults, which may overlap, and returns when all are over. Some faults come at
+// random times. Others are timed to come while a call is in progress, since few faults would hit a call by chance.
 func (w *world) causeFaults() {
 	kinds := []func(*device) fault{
 		w.cutLink, w.stallLink, w.stallLink, w.loseReplies, w.slowLink, w.failRelayStore, w.failRelayStore,

@@ -21,11 +21,11 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// A record has what has happened, without judging it. It is safe for concurrent use.
+// A record holds the events of a simulation, without judging them. It is safe for concurrent use.
 type record struct {
 	*sim.Journal
 	stored  inbox.Store  // what the relay has stored, without its failures
-	calling chan *device // gets those that begin a call; see causeFaults
+	calling chan *device // receives each device that begins a call; see causeFaults
 
 	mu            sync.Mutex
 	clock         moment
@@ -45,12 +45,12 @@ type moment int
 
 const never moment = math.MaxInt
 
-// A period lasts until never while it has not ended.
+// A period is the time between two moments. While it lasts, ended has the value never.
 type period struct{ began, ended moment }
 
 func (p period) overlaps(other period) bool { return p.began < other.ended && other.began < p.ended }
 
-// An era is the period in which the relay had a roster.
+// An era is the period in which the relay had one particular roster.
 type era struct {
 	period
 	*roster.Roster
@@ -71,7 +71,7 @@ const (
 	publishes verb = "publishes"
 )
 
-// A call is one of the public API, or for a post or publication that is queued, the time until its result.
+// A call is a call of the public API. For a post or publication that is queued, it lasts until the result is known.
 type call struct {
 	period
 	run  *run
@@ -79,21 +79,21 @@ type call struct {
 	text string // says what it is about; for a post or publication, its unique content
 	err  error
 
-	person  *person   // who is added or removed, leaves or asks
-	admins  []*person // of promotes
-	epoch   uint32    // the caller's, when it began
+	person  *person   // the person who is added or removed, leaves, or asks to join
+	admins  []*person // the new admins, for the verb promotes
+	epoch   uint32    // the caller's epoch when the call began
 	link    *link
 	after   *call  // a post or publication that was queued just before it; may be nil
 	place   string // the topic or room
 	retains bool
-	members []*person // whom the sender of a message to the group's room took for members
+	members []*person // for a message to the group's room, whom its sender believed to be members
 }
 
 func (c *call) String() string {
 	return fmt.Sprintf("#%d %s %s %s", c.began, c.run.name, c.verb, c.text)
 }
 
-// A link is one that somebody has made and passed on.
+// A link is an invitation link that somebody has made and passed on.
 type link struct {
 	*client.Link
 	made *call
@@ -106,7 +106,7 @@ type reading struct {
 	gap  bool
 }
 
-// An arrival is a moment at which a person's "leave" signal had reached a device of another, or was in its inbox.
+// An arrival is a moment at which a person's "leave" signal had reached another person's device, or was in that person's inbox.
 type arrival struct {
 	at       moment
 	from, to crypto.PublicKey

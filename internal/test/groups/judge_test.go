@@ -29,7 +29,7 @@ type breach struct {
 	listener *listener
 }
 
-// breaches returns all of them, as far as they can be judged yet. It requires mu.
+// breaches returns all breaches of the rules, as far as they can be judged yet. It requires mu.
 func (w *world) breaches() []breach {
 	var all []breach
 	for _, c := range w.calls {
@@ -40,7 +40,7 @@ func (w *world) breaches() []breach {
 	return slices.Concat(all, w.memberBreaches(), w.postBreaches(), w.topicBreaches())
 }
 
-// isUnknown reports whether a call may or may not have taken effect, for all that its caller was told.
+// isUnknown reports whether the caller cannot know if a call has taken effect.
 func (c *call) isUnknown() bool {
 	return c.ended == never || errors.Is(c.err, sim.ErrCrashed) || errors.Is(c.err, client.ErrOutcomeUnknown)
 }
@@ -58,7 +58,7 @@ func (w *world) excuse(b breach) string {
 	return ""
 }
 
-// isAtRest reports whether nothing is awaited that must still happen.
+// isAtRest reports whether everything that must eventually happen has happened.
 func (w *world) isAtRest() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

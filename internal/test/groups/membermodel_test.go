@@ -53,7 +53,8 @@ func (w *world) sometime(during period, condition func(*era) bool) bool {
 func (p *person) isIn(e *era) bool  { return e.Has(p.key) }
 func (p *person) isOut(e *era) bool { return !e.Has(p.key) }
 
-// isTrue reports whether a result agrees with some roster. That a failed call has had no effect is left to mayEnter and mayExit.
+// isTrue reports whether the result of a call agrees with some roster. mayEnter and mayExit check that a failed call
+// has had no effect.
 func (w *world) isTrue(c *call) bool {
 	caller := c.run.person
 	switch {
@@ -83,7 +84,7 @@ func (w *world) mayHaveBeenOut(p *person, at moment) bool {
 	})
 }
 
-// mayEnter reports whether any call still accounts for a person's being added at a moment.
+// mayEnter reports whether any call can explain that a person is added at the given moment.
 func (w *world) mayEnter(p *person, at moment) bool {
 	return slices.ContainsFunc(w.callsOf(adds, asks), func(c *call) bool {
 		switch {
@@ -118,7 +119,7 @@ func (w *world) hasEnded(l *link, at moment) bool {
 	return slices.ContainsFunc(w.callsOf(revokes), func(c *call) bool { return c.link == l && c.succeeded() && c.ended < at })
 }
 
-// mayExit reports whether any call still accounts for a person's being removed at a moment.
+// mayExit reports whether any call can explain that a person is removed at the given moment.
 func (w *world) mayExit(p *person, at moment) bool {
 	return slices.ContainsFunc(w.callsOf(removes, leaves), func(c *call) bool {
 		if c.person != p || c.began > at || c.hasFailed() {
@@ -130,7 +131,7 @@ func (w *world) mayExit(p *person, at moment) bool {
 	})
 }
 
-// isMember reports whether a person is in the group at the end, and has accepted that.
+// isMember reports whether a person is in the group at the end, and has accepted the membership.
 func (w *world) isMember(p *person) bool {
 	if p.hesitation != forEver {
 		return p.isIn(w.lastEra())

@@ -32,7 +32,7 @@ func (w *world) postBreaches() (all []breach) {
 			c := byText[r.text]
 			if r.gap || seen[c] {
 				add(readsOnce, c, "%s at #%d: %+v", d.name, r.at, r)
-				isInOrder = false // so that the shift is not reported too
+				isInOrder = false // so that the later entries, which are now shifted, are not reported too
 				continue
 			}
 			seen[c] = true
@@ -70,7 +70,7 @@ func (w *world) postBreaches() (all []breach) {
 	return all
 }
 
-// byText returns the posts or the publications. It requires mu.
+// byText returns the calls with the verb v, which are posts or publications, by their text. It requires mu.
 func (w *world) byText(v verb) map[string]*call {
 	found := make(map[string]*call)
 	for _, c := range w.callsOf(v) {

@@ -71,7 +71,8 @@ func (w *world) missed(l *listener) (all []breach) {
 	return all
 }
 
-// isAccountedFor reports whether a listener has got a publication, a gap or its own end before it got the sender's next one.
+// isAccountedFor reports whether a listener has got the publication c. A gap or the listener's own end counts too,
+// provided that it came before the sender's next publication.
 func (w *world) isAccountedFor(l *listener, c *call) bool {
 	if slices.ContainsFunc(l.heard, func(h hearing) bool { return h.text == c.text }) {
 		return true
@@ -98,7 +99,8 @@ func (l *listener) values(topic string, byText map[string]*call) (found []*call)
 	return slices.Compact(found)
 }
 
-// goesBack finds a value that returns, or that was confirmed before its predecessor was published.
+// goesBack finds a retained value that is out of order: one that the listener has had before, or that was confirmed
+// before the previously received value was published.
 func goesBack(l *listener, values []*call) []breach {
 	for i := 1; i < len(values); i++ {
 		c, previous := values[i], values[i-1]

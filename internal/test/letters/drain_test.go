@@ -10,15 +10,16 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// checkDrain calls Flush, Shutdown or Close, and fails the test unless the result accounts for each job that the run had
-// accepted before: the relay has taken it, the producer was told of its failure, the error covers it, or Close leaves it in a Store.
+// checkDrain calls Flush, Shutdown or Close, and fails the test unless the result accounts for each job that the run
+// had accepted before. A job is accounted for if the relay has taken it, the producer was told of its failure, the
+// error covers it, or Close leaves it in a Store.
 func (r *run) checkDrain(method string, drain func() error) {
 	w := r.program.world
 	w.mu.Lock()
 	began := w.now()
 	w.mu.Unlock()
 	err := drain()
-	time.Sleep(time.Microsecond) // a hook may be called just after the call that it has ended returns
+	time.Sleep(time.Microsecond) // a hook may be called just after the call has returned
 	w.Trace("%s of %s returns %v", method, r.program.name, err)
 
 	w.mu.Lock()

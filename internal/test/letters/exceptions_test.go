@@ -76,7 +76,7 @@ var exceptions = []exception{
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected) || b.job.stream.producer.config.Secondary
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
 			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
-			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job) // a card may be used for a day
+			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job) // the sender may go on using the old card for a day
 			return w.hasSmallQuota() && needsNotice && (isAway || isCutOff || hasLeftovers)
 		},
 	},
@@ -216,7 +216,7 @@ func (w *world) needsNotice(j *job) bool {
 	return j.ended(discarded) || j.isLate(time.Now()) || len(j.listings) > 0
 }
 
-// hasLostKeys reports whether a job's worker has lost a Store. A pool needs none.
+// hasLostKeys reports whether a job's worker has lost a Store. The workers of a pool need no Store.
 func (w *world) hasLostKeys(j *job) bool {
 	return !w.hasPools && w.happened(j.worker(), time.Time{}, storeLost)
 }

@@ -48,7 +48,7 @@ func (j *job) lastCall() *call {
 	return j.calls[len(j.calls)-1]
 }
 
-// lastInterrupted returns the latest call whose letter was left to the next run, or nil.
+// lastInterrupted returns the latest call whose letter was left in the Store for the next run, or nil.
 func (j *job) lastInterrupted() *call {
 	for _, c := range slices.Backward(j.calls) {
 		if c.run.interrupted[c] && isInterruption(c.err) {
@@ -67,7 +67,7 @@ func (w *world) mayBeUnwritten(c *call) bool {
 		return false
 	}
 	i := slices.IndexFunc(w.transmissions[j.id], func(t *transmission) bool { return c.began.before(t.sent) })
-	if i < 0 { // so it is unknown since when it has been queued
+	if i < 0 { // it was never sent, so the time at which it was queued is unknown
 		return true
 	}
 	sent := w.transmissions[j.id][i].sent

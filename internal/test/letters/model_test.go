@@ -101,7 +101,7 @@ func (w *world) isTrue(j *job, r report) bool {
 	switch {
 	case r.err == nil && r.status == client.Read:
 		return j.wasDoneBefore(r.at)
-	case r.err == nil && r.status == client.Handed && !j.unsealed: // a mesh says so if the receipt of its recipient comes first
+	case r.err == nil && r.status == client.Handed && !j.unsealed: // a mesh reports Handed if the recipient's receipt comes first
 		return j.until < client.Read && j.wasDoneBefore(r.at)
 	case r.err == nil:
 		return r.status >= j.until || r.status == client.Queued && j.noWait || j.unsealed

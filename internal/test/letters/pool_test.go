@@ -34,7 +34,7 @@ func (r result) isDisruption() bool {
 	return r == killsWorker || r == closesWorker || r == restartsRelay
 }
 
-// hasPools chooses a third of the seeds, independently of those that have unsealed letters.
+// hasPools chooses a third of the seeds, independently of the seeds that have unsealed letters.
 func hasPools(seed uint64) bool { return (seed+seed/3)%3 == 0 }
 
 func newPool(w *world, index int) *worker {
@@ -54,7 +54,8 @@ func newPool(w *world, index int) *worker {
 	return k
 }
 
-// planTrouble returns the first steps for one of so many jobs of a pool. A few do the same until they would be dead.
+// planTrouble returns the first steps for a job of a pool, which is one of among jobs. A few jobs repeat the same
+// failure until they would be dead.
 func (k *worker) planTrouble(d sim.Dice, among int) []step {
 	switch {
 	case d.OneIn(10 * among):
@@ -74,7 +75,8 @@ func (k *worker) workInPool(r *run) {
 	}
 }
 
-// disrupt causes the fault that a handler's result stands for, once no other is in the way, and waits until it is cancelled.
+// disrupt causes the fault that a handler's result stands for, once no other fault is in the way, and waits until the
+// handler is cancelled.
 func (w *world) disrupt(ctx context.Context, h *handling) error {
 	p := h.run.program
 	f := p.restart(crash, time.Second)
@@ -97,7 +99,7 @@ func (w *world) disrupt(ctx context.Context, h *handling) error {
 	return ctx.Err()
 }
 
-// crashRelay stops a relay that can write nothing more, so that it leaves its counts and leases behind.
+// crashRelay stops a relay without letting it write anything more, so that it leaves its counts and leases behind.
 func (w *world) crashRelay(p *program) fault {
 	h, d := w.hostNear(p), min(w.duration(), 20*time.Second)
 	return fault{&h.faulting, func() {
@@ -116,8 +118,8 @@ func (w *world) crashRelay(p *program) fault {
 	}}
 }
 
-// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Those that revive
-// or delete a dead job must not be delayed: whoever closes their session waits for a mutex, which stops the bubble's clock.
+// A slowStore delays the calls about counts and finished jobs, so that a pool's goroutines overlap. Calls that revive or delete a
+// dead job must not be delayed: a goroutine that closes their session would wait for a mutex, which stops the bubble's clock.
 type slowStore struct {
 	*sim.Outage
 	delay time.Duration
@@ -134,7 +136,7 @@ func (s slowStore) Enter(site faulty.Site, special ...faulty.Mode) faulty.Mode {
 	return s.Outage.Enter(site, special...)
 }
 
-// A slowNode does the same for the counts in a cluster, which a node reads and writes while it has a job's lease.
+// A slowNode delays the calls about counts in a cluster, which a node reads and writes while it has a job's lease.
 type slowNode struct {
 	*clustertest.Node
 	delay time.Duration

@@ -26,7 +26,8 @@ const (
 const (
 	freeLosses = 2
 
-	// travelTime covers two round trips on the slowest link. The answer about a dead or discarded job follows a notice's receipt.
+	// travelTime covers two round trips on the slowest link. Two are needed because a worker answers a dead or
+	// discarded job only after it has the receipt for its notice.
 	travelTime = 2 * time.Second
 
 	// retryTime is the longest pause before a call of the store, or a refused notice, is repeated.
@@ -58,13 +59,14 @@ func (w *world) poolBreaches(j *job) (all []breach) {
 		all = append(all, breach{rule: isListed, job: j, earlier: j.handlings[n-1]})
 	}
 	hasResult := slices.ContainsFunc(w.results(j), func(r report) bool { return r.err != nil || r.status == client.Read })
-	if len(j.listings) > 0 && j.ended(done) && !j.unsealed && j.lastAccepted() != nil && !hasResult { // breaches finds the others
+	// The method breaches finds the other lost jobs.
+	if len(j.listings) > 0 && j.ended(done) && !j.unsealed && j.lastAccepted() != nil && !hasResult {
 		all = append(all, breach{rule: notLost, job: j})
 	}
 	return all
 }
 
-// forbids returns the rule that is broken if a job runs again, or "".
+// forbids returns the rule that is broken if the job runs in h after it has run in earlier, or "".
 func (j *job) forbids(earlier, h *handling) rule {
 	isRevived := slices.ContainsFunc(j.listings, func(l *listing) bool {
 		return l.revives && l.at.before(h.began) && (l.ended.number == 0 || earlier.began.before(l.ended))
@@ -85,7 +87,7 @@ func (j *job) forbids(earlier, h *handling) rule {
 	return ""
 }
 
-// pause returns for how long a job must wait after a handling.
+// pause returns how long a job must wait after a handling.
 func (h *handling) pause() time.Duration {
 	switch h.result {
 	case later:
@@ -96,8 +98,8 @@ func (h *handling) pause() time.Duration {
 	return time.Second << (2 * (h.attempt - 1))
 }
 
-// earliestHandover returns a moment before which the relay had not read the job for a worker. With MayRepeat, the worker may
-// have held it for long, and so may a relay whose store was failing.
+// earliestHandover returns the earliest moment at which the relay can have read the job for the handling h. That may
+// be long before h began if the worker has MayRepeat, or if the relay's store was failing.
 func (w *world) earliestHandover(h *handling) moment {
 	wasFailing := w.count(h.job.poolRelays(), h.began.time.Add(-retryTime), h.began.time, storeFails) > 0
 	if k := h.job.stream.worker; k.mayRepeat > k.handlers || wasFailing {
@@ -155,7 +157,7 @@ func (j *job) poolRelays() (names []string) {
 
 func (j *job) pool() []string { return slices.Concat(j.worker(), j.poolRelays()) }
 
-// count returns how many periods of some kinds the named have had between two times.
+// count returns how many periods of the given kinds the parties in who have had between two times.
 func (w *world) count(who []string, from, until time.Time, kinds ...periodKind) (n int) {
 	for _, p := range w.periods {
 		if p.overlaps(from, until) && slices.Contains(who, p.who) && slices.Contains(kinds, p.kind) {
@@ -180,7 +182,7 @@ func (w *world) wasCutOff(h *handling, until time.Time) bool {
 		w.layout == aCluster && w.count(h.job.poolRelays(), from, until, storeFails) > 0
 }
 
-// recordedBy returns when the relay has written a handler's result at the latest, unless the worker is cut off first.
+// recordedBy returns the latest time by which the relay has written a handler's result, unless the worker is cut off first.
 func (w *world) recordedBy(h *handling) time.Time {
 	until, relays := h.ended.time.Add(travelTime), h.job.poolRelays()
 	if h.needsNotice() {
@@ -188,7 +190,8 @@ func (w *world) recordedBy(h *handling) time.Time {
 	}
 	for _, p := range w.periods {
 		isOutage := p.kind == storeFails && slices.Contains(relays, p.who)
-		holdsNotice := p.kind == relayDown && w.layout == aMesh && h.needsNotice() // any relay may be asked for its recipient
+		// Any relay of a mesh may be asked where the notice's recipient is.
+		holdsNotice := p.kind == relayDown && w.layout == aMesh && h.needsNotice()
 		if (isOutage || holdsNotice) && p.overlaps(h.ended.time.Add(-retryTime), until) {
 			until = slices.MaxFunc([]time.Time{until, p.ended.time.Add(retryTime + travelTime)}, time.Time.Compare)
 		}
@@ -221,7 +224,7 @@ func (w *world) wasRevokedAndRepeated(h *handling) bool {
 
 var repeatRules = []rule{staysFinished, staysDead, failuresCount, waitsItsDelay}
 
-// poolExceptions lists all that pools.md and the contract in services.md allow in spite of the rules for pools.
+// poolExceptions lists everything that pools.md and the contract in services.md allow in spite of the rules for pools.
 var poolExceptions = []exception{
 	{
 		"a worker has crashed, was closed or was cut off while it had a job",

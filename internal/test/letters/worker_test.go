@@ -14,7 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// A worker is an identity that handles jobs, on one device, on two that take turns, or on those of a pool.
+// A worker is an identity that handles jobs, on one device, on two devices that take turns, or on the devices of a pool.
 type worker struct {
 	world     *world
 	name      string
@@ -26,7 +26,7 @@ type worker struct {
 
 	maxAttempts int // zero unless it is a pool
 
-	// relaying has a stream for each device and each stream of jobs, since a worker handles those in order.
+	// relaying has a stream for each device and each stream of jobs, since a worker handles the jobs of each stream in order.
 	relaying map[relayingKey]*stream
 }
 
@@ -100,7 +100,7 @@ func (k *worker) plan(d sim.Dice, among int) (steps []step) {
 	return append(steps, last)
 }
 
-// addRelaying lets the handlers send jobs to another worker, or to their own.
+// addRelaying lets the handlers send jobs to another worker, or to their own worker.
 func (k *worker) addRelaying(to *worker) {
 	k.relaying = make(map[relayingKey]*stream)
 	for _, device := range k.devices {

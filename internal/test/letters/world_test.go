@@ -49,7 +49,7 @@ type world struct {
 	meshLinks *relaytest.Network
 	producers []*producer
 	workers   []*worker
-	handlers  []*producer // the workers' devices, as far as they send
+	handlers  []*producer // the workers' devices in their role as senders
 	programs  []*program
 
 	exposed     chan *program // a worker whose handler is about to return; see causeFaults
@@ -138,7 +138,7 @@ type host struct {
 	name     string
 	identity *crypto.Identity
 	outage   *sim.Outage       // of its database
-	delay    time.Duration     // of a pool's calls of it
+	delay    time.Duration     // the delay of a pool's calls to the database
 	database node.Store        // nil if that is in memory, or a cluster's
 	member   *clustertest.Node // nil outside a cluster
 	faulting sync.Mutex

@@ -161,7 +161,8 @@ func TestJobThatKillsTheRelayToo(t *testing.T) {
 			}
 			time.Sleep(2 * time.Minute)
 		}
-		// A node that is older than the job crashes once without a record.
+		// A node that started before the job was stored does not record the first crash, so the job runs once more
+		// for each such node.
 		assert.Contains(w, []int{4 + 1, 4 + len(w.nodes)}, len(runs), runs)
 		assert.Equal(w, "poison/2", runs[len(runs)-1])
 		assert.Equal(w, 1, w.stored(relay.RealmDead))

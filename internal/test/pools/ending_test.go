@@ -17,7 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
-// slowLink is too slow for the second that a handler waits for its notice.
+// slowLink is so slow that a notice takes longer than the one second for which a handler waits.
 var slowLink = relaytest.Faults{Delay: 600 * time.Millisecond}
 
 // The relay must have read the answer when the call returns, so a link that loses what follows changes nothing.

@@ -18,8 +18,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/metrics"
 )
 
-// fillEachState leaves four finished jobs, a dead one, two postponed ones, one that has run for a minute, and three that wait.
-// All have their worker at the first node.
+// fillEachState leaves four finished jobs, a dead one, two postponed ones, one that has run for a minute, and three
+// that wait. All of these jobs go to a worker at the first node.
 func (w *world) fillEachState() {
 	w.worker(func(ctx context.Context, job *client.Letter) error {
 		switch strings.TrimRight(job.Text(), "0123456789") {

@@ -110,7 +110,7 @@ func (w *world) restart() {
 	}
 }
 
-// crash restarts a node, which can write nothing more.
+// crash restarts a node without letting it write anything more.
 func (w *world) crash(i int) {
 	if w.members != nil {
 		w.members[i].Disconnect()
@@ -157,7 +157,7 @@ type storeCalls struct {
 	failing        atomic.Bool
 	failingDeletes atomic.Bool
 	misreporting   atomic.Bool  // puts take effect, and report a failure
-	count          atomic.Int64 // without those of the periodic purge and of other parts
+	count          atomic.Int64 // excludes the calls of the periodic purge and of other parts
 }
 
 func (c *storeCalls) Enter(s faulty.Site, _ ...faulty.Mode) faulty.Mode {
@@ -201,7 +201,7 @@ func (w *world) logged() string {
 	return w.log.String()
 }
 
-// tryToConnect takes the nodes in turn.
+// tryToConnect connects a client. It uses the nodes in turn.
 func (w *world) tryToConnect(config client.Config) (*peer, error) {
 	home := &w.nodes[w.clients%len(w.nodes)]
 	w.clients++
@@ -237,7 +237,7 @@ func (w *world) producer() *peer {
 	return w.connect(client.Config{Identity: testenv.NumberedIdentity(byte(w.clients + 1))})
 }
 
-// operator returns a client of the pool's identity that is no worker.
+// operator returns a client of the pool's identity that is not a worker.
 func (w *world) operator() *peer { return w.connect(client.Config{Identity: w.pool, Secondary: true}) }
 
 type handler = func(context.Context, *client.Letter) error
@@ -259,7 +259,7 @@ func (w *world) recording(f handler) handler {
 	}
 }
 
-// ran returns the runs since its last call.
+// ran returns the runs since the previous call of ran.
 func (w *world) ran() []string {
 	synctest.Wait()
 	w.mu.Lock()
@@ -321,7 +321,7 @@ func take(d time.Duration) handler {
 	}
 }
 
-// only applies f to one job, and does the others at once.
+// only returns a handler that applies f to the job with the given text, and finishes other jobs at once.
 func only(text string, f handler) handler {
 	return func(ctx context.Context, job *client.Letter) error {
 		if job.Text() != text {

@@ -13,7 +13,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
-// usePool has Alice send three jobs to a pool: one that is done and repeated, and two that die, of which one is revived.
+// usePool has Alice send three jobs to a pool. One is done and then sent again. The other two become dead, and one of
+// them is revived.
 func (s *scenario) usePool() {
 	var mu sync.Mutex
 	attempts := make(map[string][]int)

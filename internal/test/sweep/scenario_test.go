@@ -302,7 +302,8 @@ func (s *scenario) restart() {
 	s.stopRelay()
 	s.gaps.Store(0)
 	var writing sync.WaitGroup
-	writing.Go(func() { s.alice.write(s.bob, 2, client.NoWait()) }) // which needs the relay if Bob has failed to publish his card
+	// Even with NoWait, the write needs the relay if Bob has failed to publish his card.
+	writing.Go(func() { s.alice.write(s.bob, 2, client.NoWait()) })
 	synctest.Wait()
 	s.post(1)
 	s.startRelay()

@@ -8,7 +8,8 @@
 //
 //	go test -tags long ./internal/test/years -run Chosen -seed 500 -seeds 4 -years 10 # -v prints their steps
 //
-// With -readers, the groups are read-only. Relays are switched off during most pauses, since their timers would take most of
-// the time; -uptime DAYS keeps them running for so long. A new bucket of the relay's State fails the test, unless it is empty
-// two years after its last use or itemsAllowed lists it. For that, the relays of every fourth seed have short lifetimes.
+// With -readers, the groups are read-only. Relays are switched off during most pauses, since their timers would take
+// most of the time; -uptime DAYS keeps them running for that many days. A new bucket of the relay's State fails the
+// test, unless it is empty two years after its last use or itemsAllowed lists it. To make this check possible, the
+// relays of every fourth seed have short lifetimes.
 package years

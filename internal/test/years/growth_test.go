@@ -59,7 +59,7 @@ func (d *device) checkStore(oldCards map[string]bool) {
 		return nil
 	})
 	counts["moves"] /= 2   // one for each relay
-	delete(counts, "seen") // handled letters are forgotten by their count, which no life reaches
+	delete(counts, "seen") // handled letters are forgotten only at a count that no simulated life reaches
 	for kind, count := range counts {
 		w.check(count <= headcount+w.groupCount, "%v stores %d items of %s", d, count, kind)
 	}

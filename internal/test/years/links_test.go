@@ -75,7 +75,7 @@ func (w *world) invite(maker *device, p *person, s schedule) {
 	if needsPass {
 		p.disconnect()
 		p.account().isGuest = true
-		newcomer.recordCard() // a pass allows that
+		newcomer.recordCard() // a pass allows publishing a card
 	}
 }
 

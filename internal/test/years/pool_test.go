@@ -23,8 +23,8 @@ var poolIdentity, producerIdentity = testenv.NumberedIdentity(210), testenv.Numb
 // shiftInterval is the least time between the shifts of the pool.
 const shiftInterval = 5 * day
 
-// A pool has a relay of its own, and workers without a Store. It takes no random numbers, which would change the steps of
-// every seed.
+// A pool has a relay of its own, and workers without a Store. It draws no random numbers, because that would change
+// the steps of every seed.
 type pool struct {
 	world     *world
 	host      *host
@@ -45,8 +45,8 @@ func (p *pool) mayWork() time.Duration {
 	return time.Since(began)
 }
 
-// workShift takes up the jobs that the last shift has left: a waiting, a postponed and a dead one, and one with a subject.
-// It then leaves four more, and a request that must never run.
+// workShift takes up the jobs that the last shift has left: a waiting job, a postponed job, a dead job, and a job
+// with a subject. It then leaves four more, and a request that must never run.
 func (p *pool) workShift() {
 	w := p.world
 	w.note("the pool works a shift")

@@ -61,7 +61,7 @@ type quiet struct{ testing.TB }
 
 func (quiet) Logf(string, ...any) {}
 
-// Unplug lets a program crash: until plugIn is called, nothing that its client sends in closing reaches the relay.
+// Unplug simulates the crash of a program: until plugIn is called, nothing that its client sends while closing reaches the relay.
 func Unplug(n *relaytest.Network) (plugIn func()) {
 	resume := n.Suspend()
 	n.Cut()

@@ -38,7 +38,7 @@ func (o *Outage) Enter(_ faulty.Site, special ...faulty.Mode) faulty.Mode {
 // ErrCrashed is the error of a write to a MortalStore whose program is dead.
 var ErrCrashed = errors.New("the program has crashed")
 
-// A MortalStore takes no writes from a program that has crashed or is over.
+// A MortalStore refuses writes from a program that has crashed or ended.
 type MortalStore struct {
 	inbox.State
 	IsDead func() bool

@@ -35,7 +35,7 @@ func BriefLetter(stored time.Time, size int) *inbox.Entry {
 	return &inbox.Entry{To: LetterInbox, From: LetterInbox, Data: data, Stored: stored, Expires: stored.Add(7 * day)}
 }
 
-// PutBrief stores small and large entries of each kind. Only those of Form zero may be extended.
+// PutBrief stores small and large entries of each kind. Only the entries whose Form is zero may be extended.
 func PutBrief(t *testing.T, s inbox.Store, stored time.Time) {
 	var id byte
 	for _, size := range []int{10, 40 << 10} {
@@ -58,7 +58,8 @@ func PutBrief(t *testing.T, s inbox.Store, stored time.Time) {
 	}
 }
 
-// CheckExtended checks which of the entries of PutBrief are left after all their former lifetimes, and returns their number.
+// CheckExtended checks which of the entries of PutBrief are left after all their former lifetimes have passed, and
+// returns their number.
 func CheckExtended(t *testing.T, s inbox.Store, letters, logs bool) (total int) {
 	t.Helper()
 	want := map[inbox.Address][]int{LetterInbox: nil, logInbox: nil, jsonInbox: nil}
@@ -128,7 +129,7 @@ func fillBrief(b *testing.B, s inbox.Store, count int) {
 	}
 }
 
-// postsPerSecond has four chats await one post after another, for the duration of f.
+// postsPerSecond measures the rate of posts while f runs. Four chats each post one entry after another, and wait for each.
 func postsPerSecond(b *testing.B, s inbox.Store, f func()) float64 {
 	var posts atomic.Int64
 	var ended atomic.Bool

@@ -86,10 +86,10 @@ func IsLostConnection(text string) bool {
 // ErrNoPools means that a relay does not know workers or dead jobs.
 var ErrNoPools = errors.New("client: the relay has no pools; upgrade it, or give it an inbox")
 
-// ErrOutcomeUnknown accompanies the error of a call that may have taken effect all the same.
+// ErrOutcomeUnknown is added to the error of a call that may nevertheless have taken effect.
 var ErrOutcomeUnknown = errors.New("the outcome is unknown")
 
-// WithUnknownOutcome adds ErrOutcomeUnknown to an error, and the reason for it.
+// WithUnknownOutcome adds ErrOutcomeUnknown to an error, together with the reason why the outcome is unknown.
 func WithUnknownOutcome(err error, reason string) error {
 	return fmt.Errorf("%w; %w, because %s", err, ErrOutcomeUnknown, reason)
 }

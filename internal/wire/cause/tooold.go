@@ -12,8 +12,9 @@ import (
 // ErrRelayTooOld ends a client whose relay lacks features that the client relies on.
 var ErrRelayTooOld = errors.New("client: the relay is too old for this client; upgrade the relay to release 0536fc56 or later")
 
-// IsRelayTooOld reports whether an answer to a request for capabilities calls for ErrRelayTooOld (spec native.md,
-// "Required features"). A session that is denied records, such as an applicant's, finds them in Unavailable.
+// IsRelayTooOld reports whether a relay's capabilities show that the client must end with ErrRelayTooOld (spec
+// native.md, "Required features"). If the relay knows records but denies them to the session, as it does for an
+// applicant, it lists the feature in Unavailable.
 func IsRelayTooOld(c *frame.Capabilities) bool {
 	offers := func(feature string) bool { return slices.Contains(c.Features, feature) }
 	_, deniesRecords := c.Unavailable[recordwire.Feature]

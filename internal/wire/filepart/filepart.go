@@ -1,5 +1,5 @@
-// Package filepart encodes the contents of the types crypto.FilePart and crypto.FileControl, which carry a large file
-// (spec native.md, "Files").
+// Package filepart encodes and decodes the content types crypto.FilePart and crypto.FileControl, which carry a large
+// file (spec native.md, "Files").
 package filepart
 
 import (
@@ -18,13 +18,13 @@ const (
 	// among them.
 	MaxPartSize = 256 << 10
 
-	// MaxFileSize is the size of the largest file: indexes end there.
+	// MaxFileSize is the size of the largest file whose parts can all be numbered.
 	MaxFileSize = math.MaxUint32 * MaxPartSize
 )
 
-// A Part is some of a file: the transfer (16), the index of the part (4,
-// big-endian, from 0), flags (1; bit 0: the last part), and the bytes. Those of
-// part 0 begin with the length (2) and the text of the header, a JSON object:
+// A Part is a piece of a file. It is encoded as the transfer (16 bytes), the index of the part (4 bytes, big-endian,
+// from 0), flags (1 byte; bit 0 marks the last part), and the data. In part 0, the data is preceded by the length (2
+// bytes) and the text of the header, which is a JSON object:
 //
 //	{"name":"a.txt","size":5,"sha256":"<64 hex digits>"}
 //
@@ -37,22 +37,22 @@ type Part struct {
 	Data     []byte  // of the file
 }
 
-// A Header says what a file is.
+// A Header describes a file.
 type Header struct {
-	Name   string // [crypto.SafeFileName] holds
+	Name   string // satisfies [crypto.SafeFileName]
 	Size   int64  // in bytes, at most MaxFileSize
 	SHA256 [32]byte
 }
 
-// A Control is the answer to parts, or the end of a transfer from either
-// side: the transfer (16), the operation (1), and for Have the index (4).
+// A Control answers parts, or ends a transfer from either side. It is encoded as the transfer (16 bytes), the
+// operation (1 byte) and, for Have, the index (4 bytes).
 type Control struct {
 	Transfer [16]byte
 	Op       Op
 	Have     uint32 // for Have, otherwise zero
 }
 
-// An Op is what a Control says.
+// An Op is the operation of a Control.
 type Op uint8
 
 const (
@@ -74,8 +74,7 @@ type headerText struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Content returns the part as what is sealed. A part that [ParsePart]
-// would refuse is [crypto.ErrMalformed].
+// Content encodes the part for sealing. If [ParsePart] would refuse the part, the error is [crypto.ErrMalformed].
 func (p *Part) Content() (crypto.Content, error) {
 	b := make([]byte, 0, partHead+len(p.Data)+512)
 	b = append(b, p.Transfer[:]...)
@@ -100,9 +99,9 @@ func (p *Part) Content() (crypto.Content, error) {
 	return crypto.Content{Type: crypto.FilePart, Data: b}, nil
 }
 
-// ParsePart reads the Data of a Content of type crypto.FilePart. The part's Data
-// is a piece of it. Unknown flags, too many bytes, and a header that is none, has
-// a name that is a path or a size that cannot be are [crypto.ErrMalformed].
+// ParsePart parses the Data of a Content of type crypto.FilePart. The part's Data shares memory with b. The error is
+// [crypto.ErrMalformed] if the part has unknown flags or too many bytes, or if its header is not valid JSON, has a
+// path as its name, or has an impossible size.
 func ParsePart(b []byte) (Part, error) {
 	if len(b) < partHead || len(b)-partHead > MaxPartSize || b[partHead-1]&^partLast != 0 {
 		return Part{}, crypto.ErrMalformed
@@ -164,8 +163,8 @@ func (c Control) Content() crypto.Content {
 	return crypto.Content{Type: crypto.FileControl, Data: b}
 }
 
-// ParseControl reads the Data of a Content of type crypto.FileControl. An unknown
-// operation and a wrong length are [crypto.ErrMalformed].
+// ParseControl parses the Data of a Content of type crypto.FileControl. For an unknown operation or a wrong length,
+// the error is [crypto.ErrMalformed].
 func ParseControl(b []byte) (Control, error) {
 	if len(b) < controlHead {
 		return Control{}, crypto.ErrMalformed

@@ -29,5 +29,5 @@ type Room struct {
 	Relay  Fill   `json:"relay,omitempty"`
 	Source Fill   `json:"source,omitempty"`
 
-	Filling []Resource `json:"filling,omitempty"` // those that are nearly full
+	Filling []Resource `json:"filling,omitempty"` // the resources that are nearly full
 }

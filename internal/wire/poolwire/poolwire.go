@@ -15,7 +15,7 @@ const WaitsEvent = "pool_waits"
 // MaxDelay is the longest time for which a job can be postponed.
 const MaxDelay = 7 * 24 * time.Hour
 
-// Backoff returns the default delay after a failed attempt, which counts from 1.
+// Backoff returns the default delay after a failed attempt. Attempts are numbered from 1.
 func Backoff(attempt int) time.Duration {
 	delay := time.Second
 	for n := 1; n < attempt && delay < time.Hour; n++ {
@@ -64,7 +64,7 @@ func DecodeJob(b []byte) (Job, error) {
 // An Op is the operation of a WORK frame.
 type Op uint8
 
-// Operations. The comments say what Work.Value is.
+// The operations. Each comment says what Work.Value holds for that operation.
 const (
 	Take    Op = 1 // how many unanswered jobs the worker wants
 	Leave   Op = 2
@@ -74,7 +74,7 @@ const (
 	Bury    Op = 6 // a Reason
 )
 
-// A Reason says why a job is dead. The numbers are stored.
+// A Reason says why a job is dead. The numbers are stored, so they must not change.
 type Reason uint8
 
 // Reasons.

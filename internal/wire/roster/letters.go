@@ -69,8 +69,8 @@ type Removal struct {
 	Epoch uint32
 }
 
-// Evidence returns a letter that shows an admin a roster, and removals that it bears out. The letter begins
-// like a key of epoch zero, which no group has.
+// Evidence returns a letter that shows an admin a roster, together with removals that the roster proves. The letter
+// begins like a key of epoch zero, which no group has.
 func Evidence(r *Roster, removals []Removal) crypto.Content {
 	b := binary.BigEndian.AppendUint16(slices.Concat(r.Admins.Group[:], make([]byte, 4)), uint16(len(removals)))
 	for _, removal := range removals {

@@ -33,8 +33,8 @@ func work(c *client.Client) {
 	})
 }
 
-// joinPool starts a worker of the identity with the given seed, which allows three attempts. It answers each attempt with its
-// text and number, and fails if the text is "fails".
+// joinPool starts a worker of the identity with the given seed, which allows three attempts. It answers each attempt
+// with the job's text and the attempt's number, and fails if the text is "fails".
 func joinPool(url, seed string) {
 	ctx := context.Background()
 	config := must(dial.Config(url, must(crypto.IdentityFromSeed(must(hex.DecodeString(seed)))), nil))

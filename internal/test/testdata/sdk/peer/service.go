@@ -9,8 +9,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/service"
 )
 
-// serve serves one key. It returns the body and the headers of "ask" to the sender as a request for the subject in the header
-// Subject, and those of "submit" as such a job.
+// serve runs a service for one key. For a request with the subject "ask", it sends the body and headers back to the sender as
+// a new request, whose subject is in the header Subject. For "submit", it sends them back as a job in the same way.
 func serve(c *client.Client, allowed string) {
 	svc := service.New(c, channel.Allow(must(crypto.ParsePublicKey(allowed))), nil)
 	svc.Handle("ask", func(ctx context.Context, r *service.Request) ([]byte, error) {
