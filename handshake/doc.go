@@ -36,7 +36,7 @@
 //		}
 //	}
 //
-// The example of package transport/tcp is a complete program.
+// The file example_test.go in package transport/tcp has a complete program.
 //
 // An error from Receive means that the frame was refused, and that the caller must close the
 // connection. [Error] has the code to report to the peer. A refused frame does not change the machine.

@@ -44,7 +44,7 @@
 // [Gauge], [Inspector], [Lister], [Meter] and [Rewriter]. A State may be a Gauge or a
 // [SharedState]. The relay also looks for these methods, which have no exported interface:
 //
-//	DoubtsClock     reports that the clock may be wrong, so that the relay erases nothing for its age
+//	DoubtsClock     reports that the clock may be wrong; the relay then erases nothing that has expired
 //	Newest          reads the last entry of a group's log, even if it has expired
 //	Page            reads a page of a log in one pass
 //	PutReplacement  stores a group's roster even if the store is full

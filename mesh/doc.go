@@ -21,7 +21,8 @@
 //	m := mesh.New(&mesh.Config{Identity: id, Dial: ws.DialDirect, Peers: []mesh.Peer{peer}, State: db.State()})
 //	server := &relay.Server{Inbox: db.Inbox(), State: db.State(), Mesh: m}
 //	mux.Handle("/", ws.Handler(server.Speak(brep.Dialect{Identity: id, Mesh: m}), nil))
-//	go m.Run(ctx, server)
+//	done := make(chan error, 1)
+//	go func() { done <- m.Run(ctx, server) }()
 //
 // Here id is a *crypto.Identity, db comes from package inbox/disk, ws is package transport/ws, and
 // brep is package relay/dialect/brep. The other relay must list this relay in its Peers, or admit
@@ -31,8 +32,11 @@
 // Give the Config and the dialect the same Identity, Advertise and SealedOnly. The Mesh logs an
 // error if they differ, or if it is in use for five seconds without Run.
 //
-// A program calls [New], [Mesh.Run] once, and [Mesh.Stats] at any time. Closing the server stops
-// the Mesh. The other methods are for the server and the dialect.
+// A program calls [New], [Mesh.Run] once, and [Mesh.Stats] at any time. The other methods are for the
+// server and the dialect.
+//
+// Closing the server stops the Mesh, and Run then writes the Mesh's state once more. So close the
+// server, wait for Run to return, and only then close the stores.
 //
 // # Implementation
 //

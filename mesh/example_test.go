@@ -58,11 +58,13 @@ func startRelay(ctx context.Context, config *mesh.Config) (url string, stop func
 	config.Logger = quiet
 	m := mesh.New(config)
 	server := &relay.Server{Inbox: inbox.NewMemory(nil), Mesh: m, Logger: quiet}
-	go func() { check(m.Run(ctx, server)) }()
+	done := make(chan error, 1)
+	go func() { done <- m.Run(ctx, server) }()
 	web := httptest.NewServer(ws.Handler(server.Speak(brep.Dialect{Identity: config.Identity, Mesh: m}), nil))
 	return "ws://" + web.Listener.Addr().String(), func() {
 		web.Close()
 		check(server.Close())
+		check(<-done) // stores may be closed only now
 	}
 }
 

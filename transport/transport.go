@@ -35,6 +35,9 @@
 // The message that Read returns is valid only until the next Read, so copy what you keep.
 // One goroutine may read while another writes. Any goroutine may set a deadline or call Close.
 //
+// By default, ws and tcp read messages of up to 4 MiB and 120 bytes, which is a brep frame with a
+// payload of 4 MiB. Their ConnOptions.Limit changes that.
+//
 // # Other media
 //
 // A medium of your own must implement Conn, and should pass the tests of package
@@ -67,10 +70,11 @@ type Conn interface {
 	// Read returns the next message. The slice is valid until the next call.
 	//
 	// ErrTooLarge reports a message that exceeded the read limit and was skipped; the Conn remains usable.
-	// This gives the caller a chance to answer. A message of more than four times the limit is reported in
-	// the same way, but not skipped: Write works until the next Read, which fails and closes the Conn with
-	// CloseTooLarge. A medium that cannot skip messages may treat every message over the limit in this
-	// second way.
+	// This gives the caller a chance to answer.
+	//
+	// A message of more than four times the limit also causes ErrTooLarge, but is too large to skip. The
+	// caller can still Write an answer. The next Read fails, and closes the Conn with CloseTooLarge. A medium
+	// that cannot skip messages may end the Conn in this way for every message over the limit.
 	//
 	// If the peer closed the connection, the error is a *CloseError, or io.EOF on media without close
 	// codes. If the peer disappeared, it is io.EOF, or io.ErrUnexpectedEOF within a message. Later calls,

@@ -89,6 +89,10 @@
 // with two exceptions. A letter whose Send had not returned may be lost. Letters whose handlers were running are
 // delivered again. Normally this is at most one letter, but it can be several with [Concurrently] or concurrent loops.
 //
+// Those guarantees are for an Identity with one receiver. If several Clients take turns or share the letters, as with
+// [Config].Pool, no letter is lost either. But a letter that one Client is handling when its connection ends may be
+// delivered to another Client too.
+//
 // To achieve this, Send writes a message to the Store, unless a durable relay confirms the message first. Likewise, a
 // consumed letter is recorded in the Store before it is acknowledged and before the next letter is handled. Each
 // costs one write. Letters that are handled concurrently can share a write, and so can letters that are sent with

@@ -29,7 +29,7 @@ const (
 	DroppedEvicted   // the oldest entry of a full inbox
 	DroppedDuplicate // the inbox already had it
 	DroppedRefused   // the inbox refused to take it back from a send queue
-	DroppedErased    // its recipient erased the inbox
+	DroppedErased    // its recipient or the operator erased it
 
 	states
 )
