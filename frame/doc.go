@@ -10,6 +10,9 @@
 //
 // # brep
 //
+// The format began as that of the relay MERK-BREP. A "legacy" session, with one of that relay's clients,
+// uses only the original frame types. An "extended" session also has the types and flags that sotto adds.
+//
 // A [Brep] is one frame: a header of [BrepHeaderSize] bytes with a [Type], and a payload.
 // [Brep.Append] encodes a frame, and [DecodeBrep] decodes it:
 //
