@@ -24,6 +24,15 @@ func Open(path string) (f *os.File, err error) {
 	return f, err
 }
 
+// ReadRaw is os.ReadFile for a file that another process may be replacing; see [RetryBusy].
+func ReadRaw(path string) (content []byte, err error) {
+	err = RetryBusy(func() error {
+		content, err = os.ReadFile(path)
+		return err
+	})
+	return content, err
+}
+
 // RetryBusy calls op, and on Windows repeats it for two seconds while its file is in use. Windows
 // neither replaces a file that is being read, nor opens one that is being replaced.
 func RetryBusy(op func() error) error {

@@ -143,6 +143,27 @@ func TestConcurrentEdits(t *testing.T) {
 	assert.Len(t, all, 8)
 }
 
+// Windows does not open a file that is being replaced, so an edit must not open its file before it has the lock.
+func TestEditBeginsWhileAnotherReplacesTheFile(t *testing.T) {
+	b, _, _ := bookWith(t, "")
+	edited := make(chan struct{})
+	go func() {
+		defer close(edited)
+		for i := range 10 {
+			assert.NoError(t, b.Add(t.Context(), Contact{Name: fmt.Sprint("user ", i), Key: key1}))
+		}
+	}()
+	for {
+		select {
+		case <-edited:
+			return
+		default:
+			_, err := writableTarget(b.Console, contactsFile)
+			assert.NoError(t, err)
+		}
+	}
+}
+
 func TestSavePeer(t *testing.T) {
 	words := strings.Join(strings.Fields(key3.Fingerprint())[:2], "-")
 	for _, c := range []struct {

@@ -103,9 +103,12 @@ func (f *userFile) remove(line input.Line) { f.lines[line.Number-1] = "" }
 // editUserFile lets edit change a file of the configuration directory, and replaces it atomically.
 // Other processes wait meanwhile. Even if edit changes nothing, it fails if it could not write.
 func editUserFile(ctx context.Context, con *console.Console, name string, edit func(*userFile) error) error {
-	target, mode, err := writableTarget(con, name)
-	if err != nil {
+	cannotWrite := func(err error) error {
 		return fmt.Errorf("cannot write your %s: %w; also check HOME or XDG_CONFIG_HOME", name, WithRemedy(err))
+	}
+	target, err := writableTarget(con, name)
+	if err != nil {
+		return cannotWrite(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -114,6 +117,10 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 		return fmt.Errorf("cannot lock %s: %w", target, WithRemedy(err))
 	}
 	defer lock.Unlock()
+	mode, err := writableMode(target) // under the lock, because Windows does not open a file that is being replaced
+	if err != nil {
+		return cannotWrite(err)
+	}
 	f, err := readUserFile(con, name)
 	if err != nil {
 		return err
@@ -140,21 +147,15 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 	return nil
 }
 
-// writableTarget follows the links from a file of the configuration directory, and checks that the
-// result can be replaced or created. It also returns the mode that the file is to have.
-func writableTarget(con *console.Console, name string) (path string, mode fs.FileMode, err error) {
-	if path, err = con.ConfigFile(name); err != nil {
-		return "", 0, err
+// writableTarget follows the links from a file of the configuration directory, and checks that files
+// can be created beside the result.
+func writableTarget(con *console.Console, name string) (string, error) {
+	path, err := con.ConfigFile(name)
+	if err != nil {
+		return "", err
 	}
-	mode = 0o600
-	switch f, err := os.OpenFile(path, os.O_RDWR, 0); { // which also fails for a loop of links
-	case err == nil:
-		if info, err := f.Stat(); err == nil {
-			mode = info.Mode().Perm()
-		}
-		_ = f.Close()
-	case !errors.Is(err, fs.ErrNotExist):
-		return "", 0, err
+	if _, err := os.Stat(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // such as a loop of links
+		return "", err
 	}
 	for link, err := os.Readlink(path); err == nil; link, err = os.Readlink(path) {
 		if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil && !filepath.IsAbs(link) {
@@ -163,7 +164,24 @@ func writableTarget(con *console.Console, name string) (path string, mode fs.Fil
 		path = link
 	}
 	if !canWriteIn(filepath.Dir(path)) {
-		return "", 0, fmt.Errorf("no file can be created in %s", filepath.Dir(path))
+		return "", fmt.Errorf("no file can be created in %s", filepath.Dir(path))
 	}
-	return path, mode, nil
+	return path, nil
+}
+
+// writableMode checks that a file is writable or missing, and returns the mode that its replacement is to have.
+func writableMode(path string) (fs.FileMode, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0o600, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Mode().Perm(), nil
 }

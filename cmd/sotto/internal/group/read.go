@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"regexp"
 	"slices"
 	"syscall"
@@ -163,7 +162,7 @@ func (r *reader) start(ctx context.Context, o *ReadOptions) (err error) {
 	}
 	r.keeps = true
 	path := r.shelf.path(r.record.Group, positionSuffix)
-	text, err := os.ReadFile(path)
+	text, err := input.ReadRaw(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/forward"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/chat"
 )
@@ -86,7 +87,7 @@ func (s *shelf) path(group, suffix string) string {
 }
 
 func readRecord(path string) (r *record, err error) {
-	b, err := os.ReadFile(path)
+	b, err := input.ReadRaw(path)
 	if err != nil {
 		return nil, account.WithRemedy(err)
 	}

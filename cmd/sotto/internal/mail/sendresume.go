@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/input"
 )
 
 // transfersSuffix names the directory beside an identity file that has the IDs of its unfinished
@@ -35,7 +36,7 @@ func (s *sender) transferID(path string, info os.FileInfo) (id [16]byte, finishe
 	dir := identity + transfersSuffix
 	sum := sha256.Sum256(fmt.Appendf(nil, "%v %d %d %s %q %q", s.To, info.Size(), info.ModTime().UnixNano(), changeTime(info), path, s.Name))
 	record := filepath.Join(dir, fmt.Sprintf("%x.v1", sum[:16]))
-	if saved, err := os.ReadFile(record); err == nil && len(saved) == len(id) {
+	if saved, err := input.ReadRaw(record); err == nil && len(saved) == len(id) {
 		id = [16]byte(saved)
 	} else if files.MakeDir(dir) == nil {
 		_ = files.WriteAtomic(record, id[:])

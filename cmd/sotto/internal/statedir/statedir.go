@@ -113,12 +113,12 @@ func install(dir string) error {
 }
 
 func hasMarker(dir string) bool {
-	content, err := os.ReadFile(filepath.Join(dir, markerName))
+	content, err := input.ReadRaw(filepath.Join(dir, markerName))
 	return err == nil && string(content) == marker
 }
 
 func hasTruncatedMarker(dir string) bool {
-	content, err := os.ReadFile(filepath.Join(dir, markerName))
+	content, err := input.ReadRaw(filepath.Join(dir, markerName))
 	return err == nil && strings.HasPrefix(marker, string(content))
 }
 
