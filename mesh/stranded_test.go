@@ -127,6 +127,47 @@ func (s *searchCounter) Entries(ctx context.Context, to inbox.Address, from uint
 	return s.Store.Entries(ctx, to, from)
 }
 
+// A slowReader takes a second to read each entry.
+type slowReader struct{ inbox.Store }
+
+func (s slowReader) Entries(ctx context.Context, to inbox.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
+	return func(yield func(*inbox.Entry, error) bool) {
+		for e, err := range s.Store.Entries(ctx, to, from) {
+			time.Sleep(time.Second)
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
+// A relay claims the mail of a client that has not attached yet. The holder passes over sealed letters for a claim.
+func TestAttachmentDuringAClaimKeepsTheOrder(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, b := w.start("a", "b"), w.start("b", "")
+		a.stop()
+		a.store = slowReader{a.store}
+		a.run("b")
+		settle()
+		ann, id := a.user(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
+		var sent [][16]byte
+		for i := range 5 {
+			receipt, err := ann.Send(t.Context(), id.Public(), relayclient.Text(strconv.Itoa(i)))
+			require.NoError(t, err)
+			sent = append(sent, receipt.ID)
+		}
+		settle()
+
+		bob := b.login(id)
+		time.Sleep(2500 * time.Millisecond)
+		bob.say(crypto.Attach(id, b.id.Public(), time.Now().Add(time.Hour)))
+		bob.response()
+		for i, want := range sent {
+			require.EqualValues(t, want, bob.next().ID, "letter %d", i)
+		}
+	})
+}
+
 func TestUnreadBorrowedMailCostsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, b := w.start("a", "b"), w.start("b", "", notDurable)

@@ -124,6 +124,7 @@ func (t *transfer) run() {
 		}
 		count := min(t.credit, maxLeases-len(t.unanswered))
 		bytes := min(MaxLeasedBytes-t.bytes, maxLeasedOnLink-t.leases.bytes)
+		wasClaimed := t.isClaimed
 		wait := LeaseTimeout / 4
 		if t.leases.bytes >= maxLeasedOnLink { // other transfers free it, and do not wake this one
 			wait = peering.Tick
@@ -135,7 +136,7 @@ func (t *transfer) run() {
 		more := false
 		if !over {
 			var err error
-			more, err = t.sendBatch(count, bytes, now)
+			more, err = t.sendBatch(count, bytes, wasClaimed, now)
 			t.check(err)
 		}
 		if !more && t.tryExit(over) {
@@ -166,7 +167,10 @@ func (t *transfer) tryExit(over bool) bool {
 
 // sendBatch sends entries, up to about the given count and size. more reports whether there are
 // others, or may be soon.
-func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err error) {
+//
+// wasClaimed is isClaimed from before the batch. Such a batch passes over sealed entries to its end, even if an
+// attachment arrives meanwhile, because later entries would otherwise overtake those that it has passed.
+func (t *transfer) sendBatch(count, bytes int, wasClaimed bool, now time.Time) (more bool, err error) {
 	var lastWanted *inbox.Entry
 	for e, err := range t.cfg.Inbox.Entries(t.context(), locate.AddressOf(t.client), 1) {
 		if err != nil {
@@ -188,7 +192,7 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 		if count <= 0 || bytes <= 0 {
 			return true, nil
 		}
-		switch sent, err := t.send(e, now); {
+		switch sent, err := t.send(e, wasClaimed, now); {
 		case err != nil:
 			return false, err
 		case sent:
@@ -201,13 +205,13 @@ func (t *transfer) sendBatch(count, bytes int, now time.Time) (more bool, err er
 }
 
 // send leases and sends an entry. It returns false if the entry is leased already, is gone or must stay.
-func (t *transfer) send(e *inbox.Entry, now time.Time) (sent bool, err error) {
+func (t *transfer) send(e *inbox.Entry, wasClaimed bool, now time.Time) (sent bool, err error) {
 	t.cfg.Exec.Lock()
 	defer t.cfg.Exec.Unlock()
 	if t.stopped {
 		return true, nil // the next round ends the transfer
 	}
-	if t.isClaimed && isSealed(e.Data) {
+	if (wasClaimed || t.isClaimed) && isSealed(e.Data) {
 		return false, nil
 	}
 	// run releases the entry earlier, as soon as DONE is late.
