@@ -197,6 +197,8 @@ type client struct {
 	in   chan frame.Brep // what came, but for what the client answers by itself
 	gone chan struct{}
 	mute atomic.Bool // acknowledges nothing
+
+	responses chan string // apart from in, so that waiting for a response does not reorder the other frames
 }
 
 // login connects a client, without an attachment.
@@ -242,13 +244,20 @@ func (n *node) connectWith(o *brepclient.ClientOptions) *client {
 	}
 	b, err := brepclient.Connect(context.Background(), conn, o)
 	require.NoError(n.w.t, err)
-	c := &client{t: n.w.t, id: o.Identity, at: n, conn: b, in: make(chan frame.Brep, 10_000), gone: make(chan struct{})}
+	c := &client{
+		t: n.w.t, id: o.Identity, at: n, conn: b,
+		in: make(chan frame.Brep, 10_000), responses: make(chan string, 10_000), gone: make(chan struct{}),
+	}
 	go func() {
 		defer close(c.gone)
 		for {
 			f, err := b.Receive()
 			if err != nil {
 				return
+			}
+			if f.Type == frame.TypeResponse {
+				c.responses <- string(f.Payload)
+				continue
 			}
 			f.Payload = bytes.Clone(f.Payload)
 			if f.Type == frame.TypeData && !c.mute.Load() {
@@ -270,21 +279,15 @@ func (n *node) attach(id *crypto.Identity) *client {
 	return c
 }
 
-// response waits for a RESPONSE, and leaves other frames for later.
+// response waits for a RESPONSE.
 func (c *client) response() string {
 	c.t.Helper()
-	var others []frame.Brep
-	defer func() {
-		for _, f := range others {
-			c.in <- f
-		}
-	}()
-	for {
-		f := c.next()
-		if f.Type == frame.TypeResponse {
-			return string(f.Payload)
-		}
-		others = append(others, f)
+	select {
+	case r := <-c.responses:
+		return r
+	case <-time.After(time.Hour):
+		require.FailNow(c.t, "no response comes")
+		return ""
 	}
 }
 
