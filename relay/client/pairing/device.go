@@ -71,8 +71,8 @@ func OfferIdentity(c *client.Client, o *Options) (*Offer, error) {
 func (o *Offer) Code() Code { return o.invitation.Code() }
 
 // HandOver waits for the new device, calls confirm, and sends the identity if the users of both devices have agreed. It
-// returns nil only when the new device has stored it. From then on, set client.Config.SharedIdentity on both. It may be
-// called only once.
+// returns nil only when the new device has stored it. Both devices need client.Config.SharedIdentity, so set it on
+// this device before the call. HandOver may be called only once.
 //
 // It fails with [ErrDeclined], [ErrPeerDeclined], [ErrUnconfirmed], the error of confirm, or as [Invitation.Wait] does.
 // After any error but ErrUnconfirmed, the identity has not left this device.
