@@ -128,9 +128,9 @@ func (w *world) itemsAllowed(bucket string, files int) int {
 		if w.lifetimes == defaultLifetimes {
 			return headcount * w.groupCount
 		}
-	case "brep-records-v1", "brep-record-data-v1":
+	case "brep-records-v1":
 		if w.lifetimes == defaultLifetimes {
-			return 3 * headcount // groups, links and the setting
+			return headcount
 		}
 	case "file-folder":
 		return 1
@@ -138,6 +138,26 @@ func (w *world) itemsAllowed(bucket string, files int) int {
 		return files
 	}
 	return 0
+}
+
+// recordsAllowed returns the key ‖ id of each record that a relay may have, two years after its last use (spec records.md,
+// "Names").
+func (w *world) recordsAllowed() map[string]bool {
+	if w.lifetimes != defaultLifetimes {
+		return nil
+	}
+	allowed := make(map[string]bool)
+	for _, p := range w.people {
+		names := []string{"groups", "links", "app/setting"}
+		if p.hasAskedToJoin {
+			names = append(names, "refusals")
+		}
+		for _, name := range names {
+			key, id := p.key(), p.identity.RecordID(name)
+			allowed[string(key[:])+string(id[:])] = true
+		}
+	}
+	return allowed
 }
 
 // listGroups logs in as a primary session, which makes the relay look at all rosters.
@@ -149,11 +169,18 @@ func (d *device) listGroups(h *host) {
 	d.world.must("close a client", c.Close())
 }
 
-// count returns the number of entries of a relay that is down, and that of the items in each bucket.
+// count returns the number of entries of a relay that is down, and that of the items in each bucket. It leaves out one
+// version of each record that is allowed.
 func (h *host) count() (entries int, items map[string]int) {
 	w := h.world
 	items = make(map[string]int)
-	countItem := func(bucket string, _ inbox.Item) error {
+	records := w.recordsAllowed()
+	countItem := func(bucket string, item inbox.Item) error {
+		const keyAndID = 32 + 16 // the version follows
+		if bucket == "brep-record-data-v1" && records[item.Key[:keyAndID]] {
+			delete(records, item.Key[:keyAndID])
+			return nil
+		}
 		items[bucket]++
 		return nil
 	}

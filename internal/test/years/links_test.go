@@ -50,6 +50,7 @@ func (w *world) invite(maker *device, p *person, s schedule) {
 	newcomer.connect(at)
 	request, err := newcomer.client.JoinGroup(w.ctx(), link, p.String())
 	w.must("ask to join", err)
+	p.hasAskedToJoin = true
 	asked := time.Now()
 	_, err = request.Wait(w.ctx())
 	w.check(outcomeOf(err) == unknown, "the request has ended with error %v, although the maker is offline", err)

@@ -30,6 +30,8 @@ type person struct {
 	awayUntil time.Time
 	groupAt   *host // where the person believes the group to be
 
+	hasAskedToJoin bool // by a link
+
 	devices     []*device
 	deviceCount int
 	isShared    bool      // Config.SharedIdentity
