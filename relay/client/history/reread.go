@@ -12,12 +12,13 @@ type reread struct {
 	leading bool       // this is a feed, and no entry has been new yet
 	hasOld  bool       // an entry has been dropped
 	read    []position // those of a partial cursor, the latest first, unless they are dated in the future
+	future  uint64     // later times come from a wrong clock
 }
 
 func newReread(from Cursor, isFeed bool, now time.Time) reread {
-	r := reread{seq: from.anchor.Seq, leading: isFeed}
+	r := reread{seq: from.anchor.Seq, leading: isFeed, future: millis(now) + clockMargin}
 	if from.partial {
-		isFuture := func(p position) bool { return p.time > millis(now)+clockMargin }
+		isFuture := func(p position) bool { return p.time > r.future }
 		r.read = slices.DeleteFunc(slices.Clone(from.recent), isFuture)
 	}
 	return r
@@ -30,12 +31,17 @@ func (r reread) covers(e *record, v verdict, p progress) bool {
 	last, _ := p.last(e.stamp.run)
 	previous, _ := p.last(e.stamp.previous.run)
 	followsKnown := last != 0 || previous != 0 && previous <= e.stamp.previous.number
+	latest, _ := p.span(e.stamp.author)
 	switch {
 	case !isBeforeAnchor && !r.leading:
 		return false
 	case v == suspect:
 		return true
-	case followsKnown || len(r.read) == 0:
+	case followsKnown:
+		return false
+	case e.stamp.time < latest.horizon && latest.horizon <= r.future: // not suspect if the author's latest was sent late
+		return true
+	case len(r.read) == 0:
 		return false
 	}
 	// What is left are the entries before the cursor began, which are older than all that it has. The author's own

@@ -104,6 +104,34 @@ func TestRereadWithWrongClocks(t *testing.T) {
 	}
 }
 
+// An entry that was queued for long is its author's latest, although it is older than runs that the cursor has forgotten.
+func TestRereadAfterALateEntry(t *testing.T) {
+	now := time.Now()
+	by := func(run byte, offset time.Duration) position {
+		return position{counter: counter{runName{run}, 1}, time: millis(now.Add(offset))}
+	}
+	for name, c := range map[string]struct {
+		forgotten, entry position
+		isNew            bool
+	}{
+		"the last forgotten entry":   {by(2, -time.Hour), by(2, -time.Hour), false},
+		"an earlier forgotten entry": {by(2, -time.Hour), by(3, -2*time.Hour), false},
+		"a later entry":              {by(2, -time.Hour), by(3, -time.Minute), true},
+		"the late writer's next":     {by(2, -time.Hour), position{counter: counter{runName{1}, 2}, time: millis(now.Add(-day))}, true},
+		"a corrected clock":          {by(2, day), by(3, 0), true},
+	} {
+		for _, partial := range []bool{false, true} {
+			late := by(1, -day)
+			late.horizon = c.forgotten.time + 1
+			read := progress{partial: partial, recent: []position{late}}
+			s := &sequencer{isFeed: true, cursor: Cursor{anchor: logs.Anchor{Seq: 10}, progress: read}}
+			s.loseAnchor()
+			e := s.take(&record{anchor: logs.Anchor{Seq: 5}, stamp: stamp{position: c.entry}, items: [][]byte{nil}})
+			assert.Equal(t, c.isNew, e != nil, "%s, partial=%v", name, partial)
+		}
+	}
+}
+
 func TestRereadReportsEachEntryThatItMayHaveSkipped(t *testing.T) {
 	now := millis(time.Now())
 	known := position{counter: counter{runName{1}, 1}, time: now}

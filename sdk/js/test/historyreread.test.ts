@@ -42,6 +42,18 @@ for (const [event, seq] of [['a restore', 10], ['a move back', 1], ['a move back
   });
 }
 
+test('forgotten entries are not repeated if the latest of their author was sent late', () => {
+  function readerWithHorizon(minutes: number): Sequencer {
+    const recent = [{ run: 'late', number: 1, author: 'late', time: inMinutes(-1440), horizon: inMinutes(minutes) }];
+    const reader = new Sequencer(new Cursor(new Uint8Array(32), anchorAt(10)).with({ recent }), true);
+    reader.loseAnchor();
+    return reader;
+  }
+  assert.equal(isNew(readerWithHorizon(-60), 5, 'late', -120), false);
+  assert.equal(isNew(readerWithHorizon(-60), 5, 'late', -1), true);
+  assert.equal(isNew(readerWithHorizon(1440), 5, 'late', 0), true, 'a corrected clock');
+});
+
 test('times do not count in a log that begins with a new entry, or after catching up', () => {
   const moved = readerAt(10);
   assert.ok(isNew(moved, 5, 'right', 0));

@@ -7,11 +7,12 @@ import { clockMargin, lastOf, type Position, type Progress, type Stamp, type Ver
 export class Reread {
   /** Those of a partial cursor, the latest first, unless they are dated in the future. */
   private readonly read: Position[];
+  private readonly future = Date.now() + clockMargin; // later times come from a wrong clock
   hasOld = false; // an entry has been dropped
 
   /** `seq` is that of the lost anchor. `leading` says that this is a feed, and that no entry has been new yet. */
   constructor(readonly seq: bigint, public leading: boolean, { partial, recent }: Progress) {
-    this.read = partial ? recent.filter((p) => p.time <= Date.now() + clockMargin) : [];
+    this.read = partial ? recent.filter((p) => p.time <= this.future) : [];
   }
 
   /** Says whether an entry comes before the place that the reader had reached. */
@@ -20,8 +21,11 @@ export class Reread {
     const isBeforeAnchor = seq <= this.seq;
     if (!isBeforeAnchor && !this.leading) return false;
     if (verdict === 'suspect') return true;
+    if (followsKnown(progress, stamp)) return false;
+    const horizon = progress.recent.find((p) => p.author === stamp.author)?.horizon ?? 0;
+    if (stamp.time < horizon && horizon <= this.future) return true; // not suspect if the author's latest was sent late
     const oldest = this.read.at(-1);
-    if (oldest === undefined || followsKnown(progress, stamp)) return false;
+    if (oldest === undefined) return false;
     // What is left are the entries before the cursor began, which are older than all that it has. The author's own
     // positions allow for a slow clock.
     const own = this.read.filter((p) => p.author === stamp.author);
