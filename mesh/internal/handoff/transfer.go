@@ -168,8 +168,8 @@ func (t *transfer) tryExit(over bool) bool {
 // sendBatch sends entries, up to about the given count and size. more reports whether there are
 // others, or may be soon.
 //
-// wasClaimed is isClaimed from before the batch. Such a batch passes over sealed entries to its end, even if an
-// attachment arrives meanwhile, because later entries would otherwise overtake those that it has passed.
+// If wasClaimed is set, the batch began for a claim. It then skips every sealed entry, even if an attachment arrives
+// during the batch. Otherwise later sealed entries would overtake the entries that the batch has already skipped.
 func (t *transfer) sendBatch(count, bytes int, wasClaimed bool, now time.Time) (more bool, err error) {
 	var lastWanted *inbox.Entry
 	for e, err := range t.cfg.Inbox.Entries(t.context(), locate.AddressOf(t.client), 1) {

@@ -144,6 +144,7 @@ func TestConcurrentEdits(t *testing.T) {
 }
 
 // Windows does not open a file that is being replaced, so an edit must not open its file before it has the lock.
+// This test can fail only on Windows or in Wine.
 func TestEditBeginsWhileAnotherReplacesTheFile(t *testing.T) {
 	b, _, _ := bookWith(t, "")
 	edited := make(chan struct{})
