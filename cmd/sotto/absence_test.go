@@ -31,10 +31,19 @@ func (u *user) newDevice() *user {
 	return &user{t: u.t, identity: filepath.Join(u.t.TempDir(), "identity"), address: u.address, dir: u.dir, dial: u.dial}
 }
 
+// recoveryKey returns the user's recovery key. Unlike the command that prints it, it leaves the identity unshared.
+func (u *user) recoveryKey() string {
+	id, err := crypto.LoadIdentity(u.identity)
+	require.NoError(u.t, err)
+	key, err := crypto.FormatRecoveryKey(id)
+	require.NoError(u.t, err)
+	return key
+}
+
 // restored returns a new device that has been given the user's recovery key, and the warnings of that.
 func (u *user) restored() (*user, string) {
 	device := u.newDevice()
-	return device, device.start(u.succeeds("device", "recovery-key").out, "device", "restore").exits(0).errOut
+	return device, device.start(u.recoveryKey(), "device", "restore").exits(0).errOut
 }
 
 // makeTeam makes a group called team, and returns its OWNER/ID.

@@ -45,8 +45,9 @@ func deviceCommand() *cli.Command {
 			Name: "recovery-key", Summary: "print your identity as one line, to keep somewhere safe",
 			Examples: []cli.Example{{Comment: "Print the key.", Line: "sotto device recovery-key"}},
 			Description: "Whoever has the key can be you for good. sotto device restore, SOTTO_IDENTITY_KEY, the SDK and\n" +
-				"the demo accept it. It brings back your groups, but not the letters that wait at the relay if\n" +
-				"they were sealed while the identity had a state directory and sotto device shared was off.",
+				"the demo accept it. It brings back your groups, and the letters that wait for you.\n\n" +
+				"It turns on sotto device shared, so that the key opens the letters that are sent after your next\n" +
+				"sotto recv. Those letters have no forward secrecy.",
 			Flags:  identityFlags(),
 			Action: cli.Do(parseRecoveryKey, device.PrintRecoveryKey),
 		}, {

@@ -118,30 +118,25 @@ func TestDeviceWrongCode(t *testing.T) {
 	assert.NoFileExists(t, oldFile+".shared")
 }
 
-func TestRecoveryKeySaysWhatItWillNotOpen(t *testing.T) {
+func TestRecoveryKeyOpensWaitingLetters(t *testing.T) {
 	t.Parallel()
-	simulate(t, func(t *testing.T, ann, bob *user) {
-		warnings := func() string { return bob.succeeds("device", "recovery-key").errOut }
-		opensALetter := func() bool {
+	for _, hasState := range []bool{true, false} {
+		simulate(t, func(t *testing.T, ann, bob *user) {
+			if hasState {
+				bob.succeeds("recv", "--state")
+			}
+			printed := bob.succeeds("device", "recovery-key")
+			assert.Contains(t, printed.errOut, "your identity is now shared")
+			assert.Equal(t, hasState, strings.Contains(printed.errOut, "run sotto recv"))
+			assert.NotContains(t, bob.succeeds("device", "recovery-key").errOut, "letters")
+
+			bob.succeeds("recv", "--state")
 			ann.succeeds("send", bob.address, "-m", "waiting")
-			device, _ := bob.restored()
-			return strings.Contains(device.succeeds("recv", "--discard").out, "waiting")
-		}
-
-		bob.succeeds("recv")
-		assert.Contains(t, warnings(), "will not open waiting letters once the identity has a state directory")
-		assert.True(t, opensALetter())
-
-		bob.succeeds("recv", "--state")
-		assert.Regexp(t, "will not open waiting letters, .* run sotto device shared on.*, and then sotto recv", warnings())
-		assert.False(t, opensALetter())
-
-		bob.succeeds("recv") // which replaces the card of the restored device
-		bob.succeeds("device", "shared", "on")
-		bob.succeeds("recv")
-		assert.NotContains(t, warnings(), "letters")
-		assert.True(t, opensALetter())
-	})
+			device := bob.newDevice()
+			device.start(printed.out, "device", "restore").exits(0)
+			assert.Contains(t, device.succeeds("recv").out, "waiting")
+		})
+	}
 }
 
 func TestRecoveryKey(t *testing.T) {
@@ -150,7 +145,7 @@ func TestRecoveryKey(t *testing.T) {
 	assert.Contains(t, sotto(t, "device", "recovery-key").errOut, "there is no identity")
 	oldFile, address := person(t)
 	printed := succeeds(t, nil, "device", "recovery-key", "--identity", oldFile)
-	assert.Contains(t, printed.errOut, "sotto device shared on --identity ")
+	assert.Contains(t, printed.errOut, "sotto device shared off --identity ")
 	key := printed.out
 	assert.Contains(t, succeeds(t, environment{"SOTTO_IDENTITY_KEY": key}, "id").out, address)
 

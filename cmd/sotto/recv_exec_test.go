@@ -94,7 +94,7 @@ func TestExecRunsOnlyOnce(t *testing.T) {
 			assert.Contains(t, second.exits(cli.ExitFailed).errOut, "is already running")
 		}
 		byFile := environment{"SOTTO_IDENTITY": bob.identity}
-		byKey := environment{"SOTTO_IDENTITY_KEY": bob.succeeds("device", "recovery-key").out}
+		byKey := environment{"SOTTO_IDENTITY_KEY": bob.recoveryKey()}
 
 		first := bob.start("", "recv", "--idle=1m", "--exec", "cat")
 		time.Sleep(time.Second)

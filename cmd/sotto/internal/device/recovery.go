@@ -15,7 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/terminal"
 )
 
-// PrintRecoveryKey prints the identity as a recovery key.
+// PrintRecoveryKey prints the identity as a recovery key, and makes the identity shared.
 func PrintRecoveryKey(_ context.Context, o *Options) error {
 	id, file, err := o.existingIdentity()
 	if err != nil {
@@ -27,24 +27,27 @@ func PrintRecoveryKey(_ context.Context, o *Options) error {
 	}
 	o.Console.Warnf("whoever has this key can be you for good, and read the history of your groups; keep it somewhere safe")
 	if !o.IsShared() {
-		o.warnOfWaitingLetters(file + account.StateSuffix)
+		o.shareForRecovery(file)
 	}
 	return o.print(map[string]any{"address": id.Public(), "recovery_key": text}, text)
 }
 
-// warnOfWaitingLetters is for an identity that is not shared, whose letters are sealed to random keys if it has a state
-// directory. A recovery key is kept for years, so one that is created later matters too.
-func (o *Options) warnOfWaitingLetters(stateDir string) {
-	problem := "this key will not open waiting letters once the identity has a state directory, which groups and --state create"
-	if console.Exists(stateDir) {
-		problem = "this key will not open waiting letters, whose keys are only in " + stateDir
-	}
+// shareForRecovery makes the identity shared. Otherwise its letters would be sealed to random keys as soon as it has a state
+// directory, and would be lost with that directory. A failure is only a warning, since the key still recovers the identity.
+func (o *Options) shareForRecovery(file string) {
 	var flag string
 	if o.IdentityFile != "" {
 		flag = " --identity " + console.Printable(console.ShellWord(o.IdentityFile))
 	}
-	o.Console.Warnf("%s; to let it open future ones, at the cost of forward secrecy, "+
-		"run sotto device shared on%s, and then sotto recv%[2]s", problem, flag)
+	if err := account.SetShared(file, true); err != nil {
+		o.Console.Warnf("warning: this key may not open waiting letters: %v; then run: sotto device shared on%s", err, flag)
+		return
+	}
+	o.Console.Warnf("your identity is now shared, so that this key opens your letters; to have forward secrecy instead, "+
+		"run sotto device shared off%s", flag)
+	if stateDir := file + account.StateSuffix; console.Exists(stateDir) {
+		o.Console.Warnf("run sotto recv%s now; until then, letters to you open only with the keys in %s", flag, stateDir)
+	}
 }
 
 // Restore reads a recovery key, and stores its identity.
