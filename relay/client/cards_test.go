@@ -350,7 +350,7 @@ func TestCardWithheldWhileValid(t *testing.T) {
 	})
 }
 
-// TestContactLostKeys: a contact's card is looked up again after a day.
+// TestContactLostKeys: a contact's card is looked up again after ten minutes.
 func TestContactLostKeys(t *testing.T) {
 	testenv.Medium(t)
 	bubble(t, func(t *testing.T, r *rig) {
@@ -365,7 +365,7 @@ func TestContactLostKeys(t *testing.T) {
 		synctest.Wait() // until the relay has the acknowledgement
 		require.NoError(t, b.Close())
 		b = r.client(bob, set)
-		time.Sleep(checkAgain)
+		time.Sleep(askAgain)
 		send(t, a, bob, "x")
 		send(t, a, bob, "y")
 		require.Equal(t, "x", next(t, b).Text())

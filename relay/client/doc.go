@@ -38,8 +38,8 @@
 // [*CardError]. A card that is withheld at first contact goes unnoticed, unless [Client.Pair]
 // was told to expect one. Without a valid card of the contact, Send waits for the relay's answer, even with
 // [NoWait] and while offline, until its context ends or the letter's [Deadline] passes.
-// A known card is used until it expires, online or not. The Client checks for a newer one
-// once a day, and more often in the second half of the card's lifetime. A contact that has
+// A known card is used until it expires, online or not. Before it seals a letter, the Client
+// checks for a newer card, unless it has done so in the last ten minutes. A contact that has
 // lost its keys sends its new card in answer to the first message that it cannot open.
 //
 // The Client's own card is valid for 90 days and renewed after 45, so it stays valid during an absence of up to 45

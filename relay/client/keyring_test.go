@@ -20,10 +20,9 @@ const (
 	day = 24 * time.Hour
 
 	// How long cards last, and how long lookups of them are cached.
-	cardLife   = crypto.MaxCardLife
-	cardRenew  = cardLife / 2
-	askAgain   = 10 * time.Minute
-	checkAgain = day
+	cardLife  = crypto.MaxCardLife
+	cardRenew = cardLife / 2
+	askAgain  = 10 * time.Minute
 )
 
 // renewCard makes a Client with a Store issue a new card.

@@ -76,7 +76,7 @@ var exceptions = []exception{
 			isAway := w.since(b.job, b.job.producer(), stops, disconnected) || b.job.stream.producer.config.Secondary
 			hasLeftovers := w.happened(b.job.relays(), time.Time{}, storeMisreports)
 			isCutOff := w.layout == aMesh && w.since(b.job, append(b.job.relays(), "the mesh"), relayDown, linkCut)
-			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job) // the sender may go on using the old card for a day
+			needsNotice := w.needsNotice(b.job) || w.hasLostKeys(b.job) // the sender may go on using the old card for ten minutes
 			return w.hasSmallQuota() && needsNotice && (isAway || isCutOff || hasLeftovers)
 		},
 	},

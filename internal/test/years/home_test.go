@@ -135,7 +135,7 @@ func (d *device) send(to *person) error {
 	m := w.newMessage(d.person, w.home)
 	m.to = to
 	m.sealedTo = to.account().cardOf
-	if to.formerCard != nil && time.Since(to.cardChanged) <= day {
+	if to.formerCard != nil && time.Since(to.cardChanged) <= 10*time.Minute {
 		m.sealedTo = to.formerCard
 	}
 	receipt, err := d.submit(m)

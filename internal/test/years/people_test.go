@@ -36,7 +36,7 @@ type person struct {
 	deviceCount int
 	isShared    bool      // Config.SharedIdentity
 	formerCard  *device   // has the keys of the card before the current one
-	cardChanged time.Time // contacts may use the former card for a day
+	cardChanged time.Time // contacts may use the former card for ten minutes
 
 	mu      sync.Mutex
 	letters []string // which have been read, but not checked yet

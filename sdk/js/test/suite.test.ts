@@ -2,7 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
+import { decodeCard } from '../src/crypto/card.js';
 import { Identity } from '../src/index.js';
+import { type Frame, Type } from '../src/wire/frame.js';
+import type { FakeConn } from './fakerelay.js';
 import { collect, Disk, mockTime, pass, requestIn, settled, turn, withFakeRelay } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
 
@@ -65,4 +68,53 @@ test('a missing card is looked up once for a burst, and again after a second', a
   await settled(() => relay.cards.has(bob.key));
   mock.timers.tick(1000);
   assert.equal((await client.send(bob.key, 'late', { until: 'queued' })).suite, 3);
+});
+
+/** Keeps a connection alive while the mocked time passes. */
+function answerPing(f: Frame, conn: FakeConn): void {
+  if (f.type === Type.ping) conn.send(Type.pong, { payload: f.payload });
+}
+
+test('a running sender finds the new card of a contact after ten minutes', async (t) => {
+  mockTime();
+  const { relay, client } = await withFakeRelay(t, { onFrame: answerPing });
+  const identity = await Identity.generate();
+  const [old, replacement] = [await relay.client({ identity, storage: new Disk() }), await relay.client({ identity, storage: new Disk() })];
+  await client.connect();
+  await old.connect();
+  await client.send(old.key, 'to the old card', { until: 'queued' });
+  await old.close();
+  await pass(1);
+  await replacement.connect();
+  await replacement.close();
+  await pass(600);
+  await client.send(old.key, 'to the new card', { until: 'queued' });
+
+  const card = await decodeCard(relay.cards.get(old.key)!);
+  const letters = () => relay.conns[0]!.got.filter((f) => f.type === Type.sealed);
+  await settled(() => letters().length === 2);
+  const isForNewCard = letters().map((f) => [card.id, card.letterKeyID].some((id) => Buffer.from(f.payload).includes(Buffer.from(id))));
+  assert.deepEqual(isForNewCard, [false, true]);
+});
+
+test('a repeated lookup without an answer delays a burst of letters only once', async (t) => {
+  mockTime();
+  let isSilent = false;
+  const { relay, client } = await withFakeRelay(t, {
+    onFrame: (f, conn) => (isSilent && requestIn(f).t === 'get_card') || answerPing(f, conn),
+  });
+  const bob = await relay.client();
+  await client.connect();
+  await bob.connect();
+  await bob.close();
+  await client.send(bob.key, 'first', { until: 'queued' });
+  isSilent = true;
+  await pass(600);
+
+  const suites: unknown[] = [];
+  for (let i = 0; i < 3; i++) void client.send(bob.key, 'later', { until: 'queued' }).then((r) => suites.push(r.suite));
+  await relay.conns[0]!.request('get_card', 1);
+  await pass(10);
+  await settled(() => suites.length === 3);
+  assert.deepEqual(suites, [3, 3, 3]);
 });

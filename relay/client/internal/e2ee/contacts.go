@@ -58,12 +58,9 @@ const (
 	missCacheTime    = time.Second
 	maxMissCacheTime = 10 * time.Second
 
-	// shortCacheTime is how long a lookup is cached if the contact's card is due for renewal.
-	shortCacheTime = 10 * time.Minute
-
-	// longCacheTime is how long other lookups are cached. A contact that loses its keys publishes
-	// a new card early, and cannot open what is sealed to the old one.
-	longCacheTime = 24 * time.Hour
+	// cardCacheTime is how long a card is used before the directory is asked again. A contact that replaces its device
+	// publishes a new card at any time, and may be unable to open what is sealed to the old card.
+	cardCacheTime = 10 * time.Minute
 
 	// maxContacts is how many contacts are cached in memory.
 	maxContacts = 4096
@@ -420,12 +417,9 @@ func (c *contact) mayHaveExpired(now time.Time) bool {
 
 // isRecent reports whether the latest lookup still applies.
 func (c *contact) isRecent(now time.Time) bool {
-	cacheTime := shortCacheTime
-	switch {
-	case c.Card == nil:
+	cacheTime := cardCacheTime
+	if c.Card == nil {
 		cacheTime = min(missCacheTime+c.took, maxMissCacheTime)
-	case now.Before(halfLife(c.Card)):
-		cacheTime = longCacheTime
 	}
 	return !c.checked.IsZero() && now.Sub(c.checked).Abs() < cacheTime
 }
@@ -434,9 +428,4 @@ func (c *contact) isRecent(now time.Time) bool {
 // contact may have erased the keys.
 func isValid(card *crypto.Card, now time.Time) bool {
 	return !now.After(card.NotAfter()) && !now.Add(clockSkew).Before(card.NotBefore())
-}
-
-// halfLife returns the time at which a card is due for renewal.
-func halfLife(card *crypto.Card) time.Time {
-	return card.NotBefore().Add(card.NotAfter().Sub(card.NotBefore()) / 2)
 }

@@ -173,3 +173,8 @@ func (r *Keyring) derivedAs(suite crypto.Suite, id crypto.KeyID, sent time.Time)
 		}
 	}
 }
+
+// halfLife returns the time at which a card is due for renewal.
+func halfLife(card *crypto.Card) time.Time {
+	return card.NotBefore().Add(card.NotAfter().Sub(card.NotBefore()) / 2)
+}

@@ -17,8 +17,14 @@ import { Turns } from '../util/turns.js';
 /** How far a contact's clock may be ahead of ours, and ours of a contact's. */
 export const clockSkew = 24 * 3600 * 1000;
 
-/** How long the answer holds about a contact whose card is to be renewed. */
+/**
+ * How long a card is used before the relay is asked again. A contact that replaces its device publishes a new card at any
+ * time, and may be unable to open what is sealed to the old card.
+ */
 const askAgain = 10 * 60 * 1000;
+
+/** How long such a repeated lookup may delay a letter. A connection that has died silently is noticed only much later. */
+const askAgainPatience = 10_000;
 
 /**
  * How long the answer holds that a contact has no card, since it may publish one at any moment.
@@ -105,9 +111,9 @@ export class Contacts {
 
   /**
    * Returns the card to seal to, or undefined if the contact never had one. Only the relay's
-   * answer establishes that, however long it takes. A stored card is checked with the relay
-   * before its first use, unless the client is offline. With `quiet`, a StaleCard is not reported if the stored card serves.
-   * It rejects for a client of MERK-BREP, which would never get a sealed message.
+   * answer establishes that, however long it takes. A known card is checked with the relay
+   * if the last answer is older than askAgain, unless the client is offline. With `quiet`, a StaleCard is not reported if the
+   * known card serves. It rejects for a client of MERK-BREP, which would never get a sealed message.
    */
   cardOf(who: Key, signal?: AbortSignal, quiet = false): Promise<Card | undefined> {
     return this.inTurn(who, async (k) => {
@@ -116,12 +122,16 @@ export class Contacts {
       const young = usable !== undefined && now < halfLife(usable);
       const first = neverHadCard(k);
       const recent = Math.abs(now - k.asked) < (first ? Math.min(missTime + (k.took ?? 0), maxMissTime) : askAgain); // the clock may be put back
-      if (usable !== undefined && (recent || (young && k.asked !== 0))) return usable;
+      if (usable !== undefined && recent) return usable;
       if (first && recent) return noCard(who, k);
+      const stalled = new AbortController();
+      const isRepeat = usable !== undefined && k.asked !== 0;
+      const timer = isRepeat ? setTimeout(() => stalled.abort(), askAgainPatience) : undefined;
       try {
-        const stops = [signal, usable && (await this.options.online())].filter((s) => s !== undefined);
+        const stops = [signal, stalled.signal, usable && (await this.options.online())].filter((s) => s !== undefined);
         return await this.ask(who, k, anySignal(stops));
       } catch (err) {
+        if (stalled.signal.aborted) k.asked = now; // so that the next letters do not wait too
         const e = asError(err);
         const none = meansNoCard(e);
         const withheld = none ? missingError(who, k) : e;
@@ -136,6 +146,8 @@ export class Contacts {
         if (e.code === 'card') k.asked = now;
         if (withheld.code === 'card') this.options.onError(withheld);
         return usable;
+      } finally {
+        clearTimeout(timer);
       }
     });
   }
