@@ -45,9 +45,9 @@ func deviceCommand() *cli.Command {
 			Name: "recovery-key", Summary: "print your identity as one line, to keep somewhere safe",
 			Examples: []cli.Example{{Comment: "Print the key.", Line: "sotto device recovery-key"}},
 			Description: "Whoever has the key can be you for good. sotto device restore, SOTTO_IDENTITY_KEY, the SDK and\n" +
-				"the demo accept it. It brings back your groups, and the letters that wait for you.\n\n" +
-				"It turns on sotto device shared, so that the key opens the letters that are sent after your next\n" +
-				"sotto recv. Those letters have no forward secrecy.",
+				"the demo accept it. It brings back your groups.\n\n" +
+				"The command turns on sotto device shared, so that the key also opens future letters, which then\n" +
+				"have no forward secrecy. Senders notice the change within ten minutes of your next sotto recv.",
 			Flags:  identityFlags(),
 			Action: cli.Do(parseRecoveryKey, device.PrintRecoveryKey),
 		}, {

@@ -255,7 +255,7 @@ func ExplainDelivery(err error) error {
 	switch {
 	case errors.Is(err, client.ErrUnreadable):
 		return errors.New("it could not be read, because the recipient lacks the key; send it again. " +
-			"A recipient with several devices should upgrade them all, and run sotto device shared on, on each")
+			"A recipient with several devices needs the same release of sotto on each, and must run sotto device shared on")
 	case errors.Is(err, client.ErrDiscarded):
 		return errors.New("it was discarded by the recipient, or given up by its workers, who can still revive it; " +
 			"ask the recipient before you send it again")

@@ -27,12 +27,12 @@ func (a *Account) IsShared() bool {
 
 // OtherDeviceRemedy says what to do about mail that is sealed to a key that this device lacks.
 func (a *Account) OtherDeviceRemedy() string {
-	where := "here and there"
+	where := "both devices"
 	if a.IsShared() {
-		where = "there"
+		where = "that device"
 	}
-	return fmt.Sprintf("its key is in the identity's %s directory on another device. Run sotto device shared on %s, "+
-		"so that all devices can read new mail (without forward secrecy), and then sotto recv there", StateSuffix, where)
+	return fmt.Sprintf("its key is in the identity's %s directory on another device. On %s, run sotto device shared on, "+
+		"so that all devices can read new mail (without forward secrecy). Then run sotto recv on that device", StateSuffix, where)
 }
 
 // SetShared remembers whether other devices use the identity in a file.

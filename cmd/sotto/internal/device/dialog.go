@@ -60,7 +60,7 @@ func (o *Options) allowReplacing(ctx context.Context, slot *account.Slot) error 
 		present = fmt.Sprintf("this device already has the identity %.8v in %s", slot.Current.Public(), slot.File)
 	}
 	if !o.canAsk() {
-		return fmt.Errorf("%s; add --replace to keep it under another name, or choose another file with --identity", present)
+		return fmt.Errorf("%s; add --replace to move that identity to another file, or choose a new file with --identity", present)
 	}
 	o.Console.Warnf("%s; it will be kept under another name, with its state", present)
 	agreed, err := o.ask(ctx, "Replace it?")

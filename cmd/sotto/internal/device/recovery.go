@@ -46,7 +46,8 @@ func (o *Options) shareForRecovery(file string) {
 	o.Console.Warnf("your identity is now shared, so that this key opens your letters; to have forward secrecy instead, "+
 		"run sotto device shared off%s", flag)
 	if stateDir := file + account.StateSuffix; console.Exists(stateDir) {
-		o.Console.Warnf("run sotto recv%s now; until then, letters to you open only with the keys in %s", flag, stateDir)
+		o.Console.Warnf("run sotto recv%s now and again in ten minutes, unless recv --follow is running; "+
+			"until then, letters to you may need the keys in %s", flag, stateDir)
 	}
 }
 
@@ -81,10 +82,10 @@ func Restore(ctx context.Context, o *Options) error {
 		return err
 	}
 	if saved, _ := account.ReadSettings(o.Console); saved.Relay == "" {
-		o.Console.Warnf("a recovery key names no relay; to find your groups, choose theirs with sotto use URL")
+		o.Console.Warnf("a recovery key names no relay; to find your groups, use the same relay as before, with sotto use URL or SOTTO_RELAY")
 	}
-	o.Console.Warnf("if another device still has this identity, run sotto device shared on there, and then sotto recv; " +
-		"mail that is already waiting may open only there")
+	o.Console.Warnf("if another device still has this identity, go to that device and run sotto device shared on, " +
+		"and then sotto recv; mail that is already waiting may open only on that device")
 	return o.printStored("restored", id.Public(), slot, kept)
 }
 
