@@ -100,6 +100,9 @@ func TestKeptLives(t *testing.T) {
 
 	// Somebody links a device soon after renewing the card, and then stays away.
 	runLives(t, 1, life{seed: 449191204, years: 3, uptime: 10})
+
+	// A member's signal that it has left waits for an admin, who is removed meanwhile.
+	runLives(t, 1, life{seed: 966417892, years: 8, hasReaders: true})
 }
 
 func TestMillennium(t *testing.T) {

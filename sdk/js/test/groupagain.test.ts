@@ -209,3 +209,26 @@ test('adding a member again signs a roster if it has no frame that its identity 
   await owner.client.invite(owner.group, bob.key);
   assert.notEqual(rosterOf(owner), first);
 });
+
+test('an admin that was removed while away reports nothing about a member who had left', async (t) => {
+  const team = await Team.start(relay);
+  const device = { identity: await Identity.generate(), storage: new Disk(), acceptGroup: () => true };
+  const [away, bob] = [await team.member(device), await team.member()];
+  await team.owner.client.setAdmins(team.owner.group, [away.key]);
+  await until(() => [away, bob].every(({ group }) => group.admins.includes(away.key)));
+  await away.client.shutdown();
+  await bob.client.leaveGroup(bob.group);
+  await bob.client.shutdown();
+  await until(() => !team.owner.group.members.includes(bob.key));
+  await team.owner.client.expel(team.owner.group, away.key);
+  await team.owner.client.shutdown();
+
+  const WebSocket = filtered((f, pass) => hex(f.sender) === team.owner.key || pass(f)); // the owner's signal was lost
+  const admin = idleClient(relay, { ...device, WebSocket });
+  const errors = collect(admin, 'error');
+  const { mock: received } = t.mock.method(admin.groupKeys, 'receive');
+  await admin.connect();
+  await until(() => received.calls.some((call) => call.arguments[0] === bob.key));
+  await Promise.all(received.calls.map((call) => call.result));
+  assert.deepEqual(errors, []);
+});

@@ -122,7 +122,8 @@ func (r Receiver) deliver(l *Incoming, address logs.Group, n Name, e groups.Rece
 // at the latest after the next login.
 func (r Receiver) settle(l *Incoming, err error) {
 	isOvertaken := err == groups.ErrInvalidLetter && l.Type == crypto.GroupKeys && roster.IsDispensable(l.ID)
-	if err == nil || isOvertaken { // a hosted group's keys can come out of order after an absence
+	// A hosted group's keys can come out of order after an absence, and a removed client has nothing left to do.
+	if err == nil || isOvertaken || err == groups.ErrRemoved {
 		l.Acknowledge()
 		return
 	}

@@ -412,7 +412,7 @@ export class Groups {
     const [{ err, failures }] = await Promise.all([handled, withdrawn]);
     for (const failure of failures) this.report(failure.err);
     if (letter.kind === 'needKeySignal') this.requestFrame(group as Bytes, from); // its other devices would need the key too
-    if (err === undefined) return;
+    if (err === undefined || reasonOf(err) === 'removed') return; // a removed client has nothing left to do
     // A hosted group's keys can come out of order after an absence.
     const isOvertaken = reasonOf(err) === 'invalidLetter' && letter.kind === 'keyLetter' && isDispensable(id);
     if (!isOvertaken) throw err;
