@@ -71,6 +71,9 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	}
 	l, token, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
 	switch {
+	case r.cfg.GroupsOnly && !r.isSecondary && errors.Is(err, crypto.ErrUnknownKey) && isStaleGroupLetter(f, waited):
+		inbound.AckUnread(s, f)
+		return
 	case !r.takesAll() && (err != nil || !r.takes(l)):
 		s.Skip(f) // it is for a primary session that reads letters
 		return
@@ -121,6 +124,13 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	}
 	r.count.letters.Add(1)
 	r.worker.returnUnwanted()
+}
+
+// isStaleGroupLetter reports whether a hosted group's letter has outlasted the card to which it was sealed. No device needs
+// such a letter, since the relay has the roster. At a relay that an identity uses only for groups, no other session would
+// delete it.
+func isStaleGroupLetter(f *frame.Brep, waited int64) bool {
+	return roster.IsDispensable(f.ID) && time.Since(letterTime(waited, time.Now())) > crypto.MaxCardLife
 }
 
 // skipUnsealed leaves an unsealed letter at the relay. The letter is not recorded as consumed, so that a Client that

@@ -103,6 +103,9 @@ func TestKeptLives(t *testing.T) {
 
 	// A member's signal that it has left waits for an admin, who is removed meanwhile.
 	runLives(t, 1, life{seed: 966417892, years: 8, hasReaders: true})
+
+	// A group's letter waits at its former relay until the recipient has erased its key.
+	runLives(t, 1, life{seed: 460744988, years: 3, uptime: 10})
 }
 
 func TestMillennium(t *testing.T) {
