@@ -47,7 +47,7 @@ func deviceCommand() *cli.Command {
 			Description: "Whoever has the key can be you for good. sotto device restore, SOTTO_IDENTITY_KEY, the SDK and\n" +
 				"the demo accept it. It brings back your groups.\n\n" +
 				"The command turns on sotto device shared, so that the key also opens future letters, which then\n" +
-				"have no forward secrecy. Senders notice the change within ten minutes of your next sotto recv.",
+				"have no forward secrecy. Afterwards run sotto recv, and again ten minutes later.",
 			Flags:  identityFlags(),
 			Action: cli.Do(parseRecoveryKey, device.PrintRecoveryKey),
 		}, {

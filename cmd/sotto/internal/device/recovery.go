@@ -43,7 +43,7 @@ func (o *Options) shareForRecovery(file string) {
 		o.Console.Warnf("warning: this key may not open waiting letters: %v; then run: sotto device shared on%s", err, flag)
 		return
 	}
-	o.Console.Warnf("your identity is now shared, so that this key opens your letters; to have forward secrecy instead, "+
+	o.Console.Warnf("your identity is now shared, so that this key can open future letters; to give that up for forward secrecy, "+
 		"run sotto device shared off%s", flag)
 	if stateDir := file + account.StateSuffix; console.Exists(stateDir) {
 		o.Console.Warnf("run sotto recv%s now and again in ten minutes, unless recv --follow is running; "+
