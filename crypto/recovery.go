@@ -15,6 +15,7 @@ const recoveryPrefix = "sotto-recovery-v1"
 
 // FormatRecoveryKey returns an identity as one line of text, for people to save and to type. It is the same text as that
 // of the SDK's formatRecoveryKey. Whoever has it can be that identity, and read the history of its groups.
+// To let the key open waiting letters too, a client that has a Store must set Config.SharedIdentity.
 //
 // It fails for an identity with a separate X25519 key; use [FormatIdentity] for that.
 func FormatRecoveryKey(id *Identity) (string, error) {

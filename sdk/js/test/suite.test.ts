@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { decodeCard } from '../src/crypto/card.js';
 import { Identity } from '../src/index.js';
+import { equal } from '../src/util/bytes.js';
 import { type Frame, Type } from '../src/wire/frame.js';
+import { decodeSealed } from '../src/wire/payload.js';
 import type { FakeConn } from './fakerelay.js';
 import { collect, Disk, mockTime, pass, requestIn, settled, turn, withFakeRelay } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
@@ -79,7 +81,8 @@ test('a running sender finds the new card of a contact after ten minutes', async
   mockTime();
   const { relay, client } = await withFakeRelay(t, { onFrame: answerPing });
   const identity = await Identity.generate();
-  const [old, replacement] = [await relay.client({ identity, storage: new Disk() }), await relay.client({ identity, storage: new Disk() })];
+  const old = await relay.client({ identity, storage: new Disk() });
+  const replacement = await relay.client({ identity, storage: new Disk() });
   await client.connect();
   await old.connect();
   await client.send(old.key, 'to the old card', { until: 'queued' });
@@ -93,8 +96,8 @@ test('a running sender finds the new card of a contact after ten minutes', async
   const card = await decodeCard(relay.cards.get(old.key)!);
   const letters = () => relay.conns[0]!.got.filter((f) => f.type === Type.sealed);
   await settled(() => letters().length === 2);
-  const isForNewCard = letters().map((f) => [card.id, card.letterKeyID].some((id) => Buffer.from(f.payload).includes(Buffer.from(id))));
-  assert.deepEqual(isForNewCard, [false, true]);
+  const isForNewCard = (f: Frame) => [card.id, card.letterKeyID].some((id) => equal(id, decodeSealed(f.payload).keyID));
+  assert.deepEqual(letters().map(isForNewCard), [false, true]);
 });
 
 test('a repeated lookup without an answer delays a burst of letters only once', async (t) => {

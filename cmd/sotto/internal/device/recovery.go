@@ -82,7 +82,8 @@ func Restore(ctx context.Context, o *Options) error {
 		return err
 	}
 	if saved, _ := account.ReadSettings(o.Console); saved.Relay == "" {
-		o.Console.Warnf("a recovery key names no relay; to find your groups, use the same relay as before, with sotto use URL or SOTTO_RELAY")
+		o.Console.Warnf("a recovery key names no relay; to find your groups, use the same relay as before, " +
+			"with sotto use URL or SOTTO_RELAY")
 	}
 	o.Console.Warnf("if another device still has this identity, go to that device and run sotto device shared on, " +
 		"and then sotto recv; mail that is already waiting may open only on that device")
