@@ -165,18 +165,18 @@ func TestOutage(t *testing.T) {
 	transferNATS(t, a, b, []byte("by NATS again"))
 }
 
-// The server does not tell its clients of a lower max_payload, and nats.go closes a connection permanently once it
-// has exceeded the limit.
+// nats.go closes a connection permanently after some errors of the server, as when an operator has lowered max_payload.
+// The test uses a subject that is too long, because that error can be repeated: a client that meets the broken socket
+// before it reads the error merely reconnects.
 func TestConnectionThatIsClosedForGood(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
 	server := natstest.Start(t)
 	a, b := pair(t, server.URL, server.URL)
-	for _, limit := range []int{20_000, 10_000} {
+	for range 2 {
 		old := a.c.conn.Load()
-		server.Reload(fmt.Sprint("max_payload: ", limit))
 		eventually(t, func() bool {
-			_ = old.Publish(subjectPrefix+"nobody", make([]byte, limit+1))
+			_ = old.Publish(subjectPrefix+strings.Repeat("x", 10_000), nil)
 			return old.IsClosed()
 		})
 		// Payloads can be lost until b has noticed the failure, or has heard the new connection.

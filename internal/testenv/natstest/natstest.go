@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
@@ -36,7 +35,6 @@ type Server struct {
 	t       testing.TB
 	program string
 	config  string // path
-	process *os.Process
 	stop    func()
 }
 
@@ -53,25 +51,13 @@ func Start(t testing.TB, settings ...string) *Server {
 	}
 	addr := testenv.FreeAddress(t)
 	s := &Server{Addr: addr, URL: "nats://" + addr, t: t, program: path, config: filepath.Join(t.TempDir(), "nats.conf")}
-	s.configure(settings)
+	config := fmt.Sprintf("listen: %q\n%s\n", addr, strings.Join(settings, "\n"))
+	if err := os.WriteFile(s.config, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(s.Stop)
 	s.Restart()
 	return s
-}
-
-func (s *Server) configure(settings []string) {
-	config := fmt.Sprintf("listen: %q\n%s\n", s.Addr, strings.Join(settings, "\n"))
-	if err := os.WriteFile(s.config, []byte(config), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-// Reload replaces the settings of the running server, and does not wait until they apply.
-func (s *Server) Reload(settings ...string) {
-	s.configure(settings)
-	if err := s.process.Signal(syscall.SIGHUP); err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // Stop kills the server, if it is running.
@@ -95,7 +81,6 @@ func (s *Server) Restart() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.process = cmd.Process
 	var drain sync.WaitGroup
 	s.stop = func() {
 		_ = cmd.Process.Kill()
