@@ -60,7 +60,7 @@ func TestBackupUnderLoad(t *testing.T) {
 // TestBackupFaults fails each operation on another file system in turn. The store must go on, and
 // what a crash would leave at that moment must either be complete or be refused.
 func TestBackupFaults(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := newCrashable()
 	var countdown int
 	var crashed, killed *vfs.MemFS
 	db := reopen(t, &Options{FS: errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -89,7 +89,7 @@ func TestBackupFaults(t *testing.T) {
 			require.ErrorIs(t, err, fs.ErrNotExist, "operation %d", failAt)
 		}
 		require.NoError(t, db.Err())
-		for _, left := range slices.DeleteFunc([]*vfs.MemFS{mem, crashed, killed}, func(m *vfs.MemFS) bool { return m == nil }) {
+		for _, left := range slices.DeleteFunc([]*vfs.MemFS{mem.MemFS, crashed, killed}, func(m *vfs.MemFS) bool { return m == nil }) {
 			if _, err := left.Stat("backup"); err != nil {
 				continue
 			}

@@ -319,7 +319,7 @@ func TestDamageRandom(t *testing.T) {
 func TestQuarantineCut(t *testing.T) {
 	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewCrashableMem()
+		mem := newCrashable()
 		db := reopen(t, &Options{FS: mem, tune: quiet})
 		require.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)
 		require.NoError(t, db.Close())

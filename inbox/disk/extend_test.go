@@ -92,7 +92,7 @@ func TestExtendOnFullDisk(t *testing.T) {
 
 func TestExtendContinuesAfterCrash(t *testing.T) {
 	const count = 3 * extendBatch
-	mem := vfs.NewCrashableMem()
+	mem := newCrashable()
 	var crashed *vfs.MemFS
 	runAt(t, mem, 0, func(t *testing.T, db *DB) {
 		for range count {

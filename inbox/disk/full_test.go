@@ -234,7 +234,7 @@ func TestLastByte(t *testing.T) {
 func TestTakenBack(t *testing.T) {
 	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewCrashableMem()
+		mem := newCrashable()
 		fs, fault := failing(mem, errorfs.OpFileWrite)
 		var mu sync.Mutex
 		var clones []*vfs.MemFS
@@ -279,7 +279,7 @@ func TestTakenBack(t *testing.T) {
 		assert.NoError(t, err)
 		assert.Equal(t, 2, n)
 		require.NoError(t, db.Close())
-		for i, clone := range append(clones, mem) {
+		for i, clone := range append(clones, mem.MemFS) {
 			db := reopen(t, &Options{FS: clone, tune: quiet})
 			got := held(t, db, bob)
 			assert.Subset(t, []string{"kept", "\x01"}, got, "power cut %d", i)

@@ -144,7 +144,7 @@ func TestRescuePrefersReplacements(t *testing.T) {
 func TestReplacingIsAtomic(t *testing.T) {
 	testenv.Medium(t)
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewCrashableMem()
+		mem := newCrashable()
 		fs, fault := failing(mem, errorfs.OpFileWrite)
 		var mu sync.Mutex
 		var cuts []*vfs.MemFS

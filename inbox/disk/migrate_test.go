@@ -67,7 +67,7 @@ func (r released) check(t *testing.T, db *DB) {
 }
 
 // migrationCuts migrates a store, and returns what a power cut before some of the changes would have left.
-func migrationCuts(t *testing.T, mem *vfs.MemFS, begin, step int) []*vfs.MemFS {
+func migrationCuts(t *testing.T, mem *crashable, begin, step int) []*vfs.MemFS {
 	cuts := make(chan *vfs.MemFS, 10_000)
 	fs := errorfs.Wrap(mem, changes(func(i int64, _ errorfs.Op) error {
 		if int(i)%step == begin {
@@ -77,7 +77,7 @@ func migrationCuts(t *testing.T, mem *vfs.MemFS, begin, step int) []*vfs.MemFS {
 	}))
 	require.NoError(t, reopen(t, &Options{FS: fs, tune: quiet}).Close())
 	close(cuts)
-	all := []*vfs.MemFS{mem}
+	all := []*vfs.MemFS{mem.MemFS}
 	for cut := range cuts {
 		all = append(all, cut)
 	}
@@ -88,7 +88,7 @@ func TestMigrationSurvivesPowerCut(t *testing.T) {
 	testenv.Long(t)
 	begin, step := sampleCases(t, 8)
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewCrashableMem()
+		mem := newCrashable()
 		want := writeReleased(t, mem)
 		for _, cut := range migrationCuts(t, mem, begin, step) {
 			db := reopen(t, &Options{FS: cut, Quarantine: true, tune: quiet})

@@ -282,7 +282,7 @@ func TestFirstOpenCut(t *testing.T) {
 	for i := int64(1); ; i++ {
 		end := false
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewCrashableMem()
+			mem := newCrashable()
 			var after *vfs.MemFS
 			fsys := errorfs.Wrap(mem, changes(func(n int64, _ errorfs.Op) error {
 				if n == i {
@@ -292,7 +292,7 @@ func TestFirstOpenCut(t *testing.T) {
 			}))
 			require.NoError(t, reopen(t, &Options{FS: fsys, tune: quiet}).Close())
 			if end = after == nil; end {
-				after = mem
+				after = mem.MemFS
 			}
 			db := reopen(t, &Options{FS: after, tune: quiet})
 			assert.NoError(t, putTo(db, bob, "x", inbox.Quota{}).Err)

@@ -100,7 +100,7 @@ func TestPowerCut(t *testing.T) {
 	begin, step := sampleCases(t, 20)
 	for i := int64(begin); i <= n; i += int64(step) {
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewCrashableMem()
+			mem := newCrashable()
 			h := newHistory()
 			var after *vfs.MemFS
 			var before *history

@@ -31,7 +31,7 @@ func TestOpenOnFullDisk(t *testing.T) {
 	}
 	for _, free := range rooms {
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewCrashableMem()
+			mem := newCrashable()
 			db := reopen(t, &Options{FS: mem, tune: quiet})
 			first := putTo(db, bob, "first", inbox.Quota{})
 			require.NoError(t, db.State().Put(ctx, "b", "k", []byte("v")))
