@@ -118,12 +118,16 @@ func (r *run) startManyEpochs(dice sim.Dice) {
 	if r.person == r.world.owner() || !r.isAdmin() || !dice.OneIn(3) {
 		return
 	}
+	c := r.begin(&call{verb: rekeys}) // one call for the whole series, so that the world is not at rest between two posts
 	for range 40 {
-		if r.group.Remove(r.ctx, testenv.NumberedIdentity(99).Public()) != nil || !sleep(r.ctx, 300*time.Millisecond) {
+		err := r.group.Remove(r.ctx, testenv.NumberedIdentity(99).Public())
+		if err != nil || !sleep(r.ctx, 300*time.Millisecond) {
+			c.end(err)
 			return
 		}
 		r.appendWithin(0)
 	}
+	c.end(nil)
 }
 
 // members returns the people whom the device believes to be members, without the owner.

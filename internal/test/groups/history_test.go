@@ -61,6 +61,7 @@ type verb string
 const (
 	adds      verb = "adds"
 	removes   verb = "removes"
+	rekeys    verb = "starts many epochs"
 	leaves    verb = "leaves"
 	promotes  verb = "sets the admins"
 	invites   verb = "makes a link"
