@@ -24,6 +24,14 @@ func TestOnlyTheMakersRefusalCounts(t *testing.T) {
 	require.Len(t, record, 1+3*refusalSize)
 }
 
+func TestTheFirstRefusalCounts(t *testing.T) {
+	j := &Join{Link: Link{Maker: crypto.PublicKey{1}}, Nonce: Nonce{2}}
+	record := AddRefusal(nil, j.Link.Maker, refusalOf(j))
+	later := refusalOf(j)
+	later.Reason = Revoked
+	require.Equal(t, Declined, j.RefusalIn(AddRefusal(record, j.Link.Maker, later)))
+}
+
 func FuzzRefusals(f *testing.F) {
 	j := &Join{Link: Link{Maker: crypto.PublicKey{1}}, Nonce: Nonce{2}}
 	var full []byte
@@ -31,9 +39,17 @@ func FuzzRefusals(f *testing.F) {
 		full = AddRefusal(full, crypto.PublicKey{2, byte(i)}, refusalOf(j))
 	}
 	f.Add(full)
+	revoked := refusalOf(j)
+	revoked.Reason = Revoked
+	f.Add(AddRefusal(nil, j.Link.Maker, revoked))
 	f.Fuzz(func(t *testing.T, record []byte) {
+		wasRefused := j.RefusalIn(record) != 0
 		record = AddRefusal(record, j.Link.Maker, refusalOf(j))
-		require.Equal(t, Declined, j.RefusalIn(record))
+		if wasRefused { // the first refusal counts, and may have another reason
+			require.NotZero(t, j.RefusalIn(record))
+		} else {
+			require.Equal(t, Declined, j.RefusalIn(record))
+		}
 		require.LessOrEqual(t, len(record), 1+maxRefusals*refusalSize)
 	})
 }
