@@ -124,7 +124,11 @@ func TestReaderSlowsSender(t *testing.T) {
 					// that, a burst can overrun a small quota, and a refused letter fails if a later one is accepted.
 					sendJobs(t, alice, bob, 0, 1, c.size, options...)
 					time.Sleep(100 * time.Millisecond)
-					senders.Go(func() { sendJobs(t, alice, bob, 1, c.jobs, c.size, options...) })
+					senders.Go(func() {
+						sendJobs(t, alice, bob, 1, c.jobs, c.size, options...)
+						// A relay reports a letter as read before it deletes the letter, so the last job may be refused once.
+						assert.NoError(t, alice.Flush(t.Context()))
+					})
 					time.Sleep(time.Second)
 					start := time.Now()
 					send(t, alice, carol, "not held up")

@@ -372,7 +372,10 @@ test('late commands do not fill an inbox', { skip: process.platform !== 'linux' 
   const poll = () => sender.send(worker.key, 'poll', { deadline: new Date(Date.now() + 50_000) });
   await Promise.all([poll(), poll()]);
   await assert.rejects(poll(), { code: 'quota' });
-  for (let i = 0; i < 4; i++) await relay.skip!(45);
+  for (let i = 0; i < 4; i++) {
+    await relay.skip!(45);
+    await sender.capabilities(); // the relay closes a connection after 75 s of silence, and an offline sender hears of no expiry
+  }
   await until(() => refused.length === 3);
   assert.equal((await poll()).status, 'stored');
 });
