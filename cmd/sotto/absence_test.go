@@ -231,7 +231,7 @@ func TestRestoredRelayHasAnOlderCard(t *testing.T) {
 		for _, change := range []string{"promote", "demote", "promote"} {
 			assert.Empty(t, ann.succeeds("group", change, "team", bob.address).errOut)
 		}
-		assert.NotContains(t, ann.succeeds("send", bob.address, "-m", "after").errOut, "card")
+		assert.NotContains(t, withoutRandomWords(ann.succeeds("send", bob.address, "-m", "after").errOut), "card")
 
 		forged := slices.Clone(older)
 		forged[len(forged)-1]++

@@ -100,7 +100,7 @@ func TestChat(t *testing.T) {
 		said = append(said, l.Text)
 	}
 	assert.Equal(t, []string{"hello", "/not a command \x1b[2J", "bye"}, said)
-	assert.NotContains(t, r.errOut.String(), "hello")
+	assert.NotContains(t, withoutRandomWords(r.errOut.String()), "hello")
 }
 
 // TestChatAgain has the relay die and come back: what is said meanwhile is sent

@@ -5,7 +5,6 @@ package main
 import (
 	"io"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -127,12 +126,7 @@ func TestConnectDirectToExposeWithout(t *testing.T) {
 	require.NoError(t, target.Close())
 	require.NoError(t, stdin.Close())
 	assert.Equal(t, "hello", c.exits(0).out)
-	assert.NotContains(t, withoutFingerprints(r.exposed.errOut.String()), "direct")
-}
-
-// withoutFingerprints removes the random words of fingerprints, one of which can be "direct".
-func withoutFingerprints(text string) string {
-	return regexp.MustCompile(`\([a-z]+( [a-z]+){5}\)`).ReplaceAllString(text, "")
+	assert.NotContains(t, withoutRandomWords(r.exposed.errOut.String()), "direct")
 }
 
 // simulateDialer is like simulate. When they meet by a code, the first user dials the second.
@@ -158,7 +152,7 @@ func TestShareDirectToGetWithout(t *testing.T) {
 		got := share.exits(0)
 		assert.Equal(t, 1, strings.Count(got.errOut, "traffic with the other side goes through the relay: "), got.errOut)
 		assert.Contains(t, got.out, `{"direct":false,"type":"path"}`)
-		assert.NotRegexp(t, "direct|on the relay", withoutFingerprints(get.exits(0).errOut))
+		assert.NotRegexp(t, "direct|on the relay", withoutRandomWords(get.exits(0).errOut))
 	})
 }
 

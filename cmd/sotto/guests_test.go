@@ -34,7 +34,7 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 	r := runRelay(t, append(flags, data)...)
 	ann, bob := newSponsor(t, r.url, sponsorToken), newMember(t, "")
 	invited := ann.runs("group invite team")
-	assert.NotContains(t, invited.errOut, "token")
+	assert.NotContains(t, withoutRandomWords(invited.errOut), "token")
 	link := strings.TrimSpace(invited.out)
 
 	joining := bob.start("group", "join", "--wait", "--as", "Bob", link)
@@ -43,7 +43,7 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 		assert.NotContains(t, members.errOut, "post-quantum")
 		return strings.Contains(members.out, bob.address[:8])
 	}, wait, tick)
-	assert.NotContains(t, joining.exits(0).errOut, "connect")
+	assert.NotContains(t, withoutRandomWords(joining.exits(0).errOut), "connect")
 	bob.runs("post team -m hello")
 	assert.Contains(t, bob.runs("group create own --relay", r.url).out, "own")
 	assert.Contains(t, bob.runs("group invite own").errOut, "only users with a listed key or token can invite guests")
@@ -54,7 +54,7 @@ func TestAGuestSurvivesARestartAndARestore(t *testing.T) {
 	assert.Contains(t, laptop.exits(1, "device join --yes 4821-harbor-corn").errOut, "sotto device recovery-key")
 	assert.Contains(t, laptop.exits(1, "device join --yes 482193745-harbor-corn").errOut, "device code is unknown")
 	linking, code := offerLink(t, environment{"SOTTO_IDENTITY": bob.env["SOTTO_IDENTITY"], "SOTTO_RELAY": r.url})
-	assert.NotContains(t, laptop.runs("device join --yes", code).errOut, "token")
+	assert.NotContains(t, withoutRandomWords(laptop.runs("device join --yes", code).errOut), "token")
 	linking.exits(0)
 	assert.Contains(t, laptop.runs("read team --last 1").out, "hello")
 
