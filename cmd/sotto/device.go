@@ -32,7 +32,7 @@ func deviceCommand() *cli.Command {
 			Name: "link", Summary: "hand your identity to a new device, by a short code", Examples: []cli.Example{link},
 			Description: "Prints a code for sotto device join. Both devices then show six words. The identity is sent only\n" +
 				"if you confirm on both that they are the same. The other device becomes you for good.\n\n" +
-				"It turns on sotto device shared at both ends.",
+				"Once the identity has been sent, it turns on sotto device shared at both ends.",
 			Flags:  clientFlags(append([]cli.Flag{yes, peerTimeoutFlag()}, inviteFlags("")...)...),
 			Action: cli.Do(parseDeviceLink, device.Link),
 		}, {
@@ -47,7 +47,7 @@ func deviceCommand() *cli.Command {
 			Description: "Whoever has the key can be you for good. sotto device restore, SOTTO_IDENTITY_KEY, the SDK and\n" +
 				"the demo accept it. It brings back your groups.\n\n" +
 				"The command turns on sotto device shared, so that the key also opens future letters, which then\n" +
-				"have no forward secrecy. Afterwards run sotto recv, and again ten minutes later.",
+				"have no forward secrecy. Afterwards run sotto recv once.",
 			Flags:  identityFlags(),
 			Action: cli.Do(parseRecoveryKey, device.PrintRecoveryKey),
 		}, {

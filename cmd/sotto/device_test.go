@@ -47,6 +47,7 @@ func TestDeviceLink(t *testing.T) {
 	friend := environment{"SOTTO_IDENTITY": friendFile, "SOTTO_RELAY": relay.url}
 	succeeds(t, old, "group", "create", "team")
 	succeeds(t, old, "id", "--pairing") // a card that only the old device can open
+	succeeds(t, friend, "send", address, "-m", "before linking")
 	link, code := offerLink(t, old)
 
 	dir := home(t)
@@ -63,7 +64,7 @@ func TestDeviceLink(t *testing.T) {
 	assert.Contains(t, succeeds(t, old, "device", "shared").out, "shared: on")
 	assert.Contains(t, succeeds(t, nil, "id").out, "shared ")
 	succeeds(t, friend, "send", address, "-m", "after linking")
-	assert.Contains(t, succeeds(t, nil, "recv", idle).out, "after linking")
+	assert.Regexp(t, `(?s)before linking.*after linking`, succeeds(t, nil, "recv", idle).out)
 
 	link, code = offerLink(t, old)
 	succeeds(t, nil, "device", "join", "--yes", "--replace", code)

@@ -21,6 +21,7 @@ import (
 type cardPublisher struct {
 	cfg       *Config
 	keys      *e2ee.Keyring
+	former    *formerCards
 	requests  *request.Table
 	directory *cardDirectory
 	skew      *skew
@@ -29,10 +30,10 @@ type cardPublisher struct {
 	markTried func()
 }
 
-func newCardPublisher(cfg *Config, keys *e2ee.Keyring, directory *cardDirectory, skew *skew) *cardPublisher {
+func newCardPublisher(cfg *Config, keys *e2ee.Keyring, former *formerCards, directory *cardDirectory, skew *skew) *cardPublisher {
 	tried := make(chan struct{})
 	p := &cardPublisher{
-		cfg: cfg, keys: keys, requests: directory.requests, directory: directory, skew: skew,
+		cfg: cfg, keys: keys, former: former, requests: directory.requests, directory: directory, skew: skew,
 		tried: tried, markTried: sync.OnceFunc(func() { close(tried) }),
 	}
 	connected := cfg.Trace.Connected
@@ -70,7 +71,7 @@ func (p *cardPublisher) publish(ctx context.Context) error {
 		switch err := p.put(ctx, card); {
 		case err == nil:
 			p.keys.Published(card)
-			return nil
+			return p.former.share(ctx)
 		case isRefused(err, frame.CodeExpired):
 			return p.skew.explain(err)
 		case !isRefused(err, frame.CodeDenied):
@@ -99,6 +100,10 @@ const checkInterval = 24 * time.Hour
 func (p *cardPublisher) keepValid(ctx context.Context) {
 	for failures := 0; ; {
 		wait, err := p.renewDerived(ctx)
+		// A secondary Client may only be about to share the identity, as while it offers the identity to another device.
+		if err == nil && !p.cfg.Secondary {
+			err = p.former.share(ctx)
+		}
 		p.markTried()
 		if ctx.Err() != nil {
 			return
@@ -166,6 +171,8 @@ func republishPause(err error, failures int) time.Duration {
 
 // keepPublished publishes our card, and each renewal of it, until the connection ends.
 func (p *cardPublisher) keepPublished(ctx context.Context) {
+	var pruning sync.WaitGroup
+	defer pruning.Wait()
 	for failures := 0; ; {
 		_, renewed := p.keys.Current()
 		err := p.publish(ctx)
@@ -178,8 +185,15 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 		if err == nil || isRefused(err, frame.CodeUnknownVerb) {
 			again.Stop()
 		} else {
-			p.cfg.Logger.Warn("client: the relay did not accept our card; contacts may use an older one or none", "err", err)
+			p.cfg.Logger.Warn("client: cannot publish our card; contacts may use an older one or none", "err", err)
 			failures++
+		}
+		if err == nil {
+			pruning.Go(func() {
+				if retry.Sleep(ctx, e2ee.BacklogTime) {
+					p.former.prune(ctx)
+				}
+			})
 		}
 		select {
 		case <-again.C:

@@ -21,7 +21,8 @@ func (c *Client) Pairing() crypto.Pairing {
 // PublishCard returns once the relay holds a card whose keys this Client has, waiting for a
 // connection if necessary. That can change the result of [Client.Pairing]. If it reads
 // letters, the Client also publishes its card in the background, but until that has happened, a
-// contact who relies on Pairing gets a [*CardError].
+// contact who relies on Pairing gets a [*CardError]. With Config.SharedIdentity, success also means
+// that the identity's other devices can get the keys of the valid cards in the Store. After [ErrTemporary], call it again.
 func (c *Client) PublishCard(ctx context.Context) error {
 	if err := c.cards.keys.Issue(ctx); err != nil {
 		return fmt.Errorf("client: cannot issue a card: %w", err)

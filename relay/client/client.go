@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -73,7 +75,9 @@ type (
 //
 // After the login, New waits up to 5 s for the relay to accept or refuse the Client's card, so
 // that messages sent to it from then on are post-quantum. Without a Store, a Client that is not secondary
-// also waits within that time for the hosted groups of its identity.
+// also waits within that time for the hosted groups of its identity. If the identity has just become shared, New
+// waits up to 2 minutes until the other devices can get the keys in the Store. After that the Client keeps trying in the
+// background, and [Client.PublishCard] reports the result.
 //
 // The end of ctx has no effect after New has returned, but Config.Dial and Config.Credential get its values.
 // Call Shutdown or Close to end the Client.
@@ -92,6 +96,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	select {
 	case <-c.link.online:
 		c.awaitReady(ctx)
+		c.awaitSharing(ctx)
 		if c.Err() == cause.ErrRelayTooOld {
 			<-c.done
 			return nil, c.Err()
@@ -114,6 +119,26 @@ func (c *Client) awaitReady(ctx context.Context) {
 	c.cards.awaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.cfg.Secondary {
 		c.groups.driver.CatchUp(ctx)
+	}
+}
+
+// sharingPatience is long, because the relay's answers come behind the waiting letters, and this may be the device's last login.
+const sharingPatience = 2 * time.Minute
+
+// awaitSharing waits until the identity's other devices can get the keys in the Store. A failure does not fail New: this
+// device can open the waiting letters itself, and reading them may be what makes room at the relay.
+func (c *Client) awaitSharing(ctx context.Context) {
+	if c.cfg.Secondary {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sharingPatience)
+	defer cancel()
+	share := func(ctx context.Context) error {
+		return c.cfg.retryPolicy().Do(ctx, new(retry.Outage), nil, func() error { return c.cards.former.share(ctx) })
+	}
+	if err := c.whileRunning(ctx, share); err != nil {
+		c.cfg.Logger.Warn("client: other devices may be unable to open waiting letters until PublishCard has succeeded",
+			"err", err)
 	}
 }
 
@@ -174,7 +199,13 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		return nil, err
 	}
 
-	c.cards = newCardPublisher(cfg, keys, directory, &c.link.skew)
+	c.records, err = openRecords(ctx, c, s)
+	if err != nil {
+		return nil, err
+	}
+	former := &formerCards{cfg: cfg, keys: keys, records: c.records, requests: c.requests}
+	former.load()
+	c.cards = newCardPublisher(cfg, keys, former, directory, &c.link.skew)
 	c.sender = &sender{
 		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
 		directory: directory, requests: c.requests, attempted: c.link.attempted,
@@ -182,10 +213,6 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	parts.Ask = c.sender.ask
 	parts.IsFailure = endsHandle
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
-	c.records, err = openRecords(ctx, c, s)
-	if err != nil {
-		return nil, err
-	}
 	if c.groups, err = openGroups(ctx, c, s, keys); err != nil {
 		return nil, err
 	}
@@ -208,7 +235,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	}
 	c.receiver = &receiver{
 		cfg: cfg, keys: keys, contacts: sealer.Contacts, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
-		worker: c.consumer.worker,
+		worker: c.consumer.worker, former: formerWait{cards: former},
 	}
 	if cfg.Store != nil {
 		if err := c.files.Restore(ctx, s); err != nil {

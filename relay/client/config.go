@@ -139,7 +139,7 @@ type Config struct {
 	// SharedIdentity says that other devices use the Identity too. It implies Standby, unless Secondary is
 	// set. The Client publishes only cards that are derived from the Identity, so whichever device gets a
 	// letter can open it, and letters have no forward secrecy. It still opens what was sealed to the cards
-	// in its Store. Set it on every device.
+	// in its Store, and gives the keys of the cards that have not expired to the other devices. Set it on every device.
 	SharedIdentity bool
 
 	// Pool makes the Client one of up to 64 workers that share the Identity's letters, as unordered jobs. The relay

@@ -142,7 +142,7 @@ func (r *reconnector) reportFailure(err error, delay time.Duration) {
 	case isNew(errCredential):
 		warning = "client: Config.Credential has failed; trying again"
 	case isNew(transport.ErrRejected):
-		warning = "client: the server rejected the connection; check the URL and the credentials"
+		warning = "client: the connection was rejected; check the URL, the credentials and the server's certificate"
 	case !r.warned && time.Since(r.offlineSince)+delay > slowLogin:
 		warning = "client: cannot reach the relay, and keeps trying"
 	}

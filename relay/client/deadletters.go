@@ -117,6 +117,10 @@ func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, err
 	if err == nil && len(dead.Data) == dead.Size && isLetter(f.Type) && f.Sender == l.From {
 		f.ID = l.ID
 		opened, _, err := openLetter(c.receiver.keys, &f, l.Time)
+		if errors.Is(err, crypto.ErrUnknownKey) && c.records.Refresh(ctx) == nil {
+			c.cards.former.load()
+			opened, _, err = openLetter(c.receiver.keys, &f, l.Time)
+		}
 		if err == nil && opened.Type <= crypto.File && c.cfg.admits(opened, false) {
 			l = opened
 		}

@@ -59,6 +59,9 @@ func (c *Client) SyncInbox(ctx context.Context) error {
 	if receipt.Status != Read {
 		return errInboxNotPassed
 	}
+	// A program that ends now would otherwise never run for long enough to erase old keys.
+	c.cards.keys.Tend(ctx)
+	c.cards.former.prune(ctx)
 	return c.pollUntil(ctx, func() bool { return c.files.IsIdle(ctx) && c.passNotices(ctx) && c.groupsAreIdle() })
 }
 

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 type receiver struct {
 	cfg      *Config
 	keys     *e2ee.Keyring
+	former   formerWait
 	contacts *e2ee.Contacts
 	count    *counters
 
@@ -37,9 +40,10 @@ type receiver struct {
 }
 
 // connect is called before the first frame of each connection.
-func (r *receiver) connect(s *brepclient.Client) {
+func (r *receiver) connect(ctx context.Context, end context.CancelCauseFunc, frames *frameReader) {
 	r.announced = nil
-	r.worker.connect(s)
+	r.former.connect(ctx, end, frames)
+	r.worker.connect(frames.conn)
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
@@ -70,6 +74,13 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	l, token, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
+	if errors.Is(err, crypto.ErrUnknownKey) && r.cfg.SharedIdentity && s.Relay().Version > 1 {
+		f.Payload = bytes.Clone(f.Payload)
+		if !r.former.wait() {
+			return // the next connection delivers the letter again
+		}
+		l, token, err = openLetter(r.keys, f, letterTime(waited, time.Now()))
+	}
 	switch {
 	case r.cfg.GroupsOnly && !r.isSecondary && errors.Is(err, crypto.ErrUnknownKey) && isStaleGroupLetter(f, waited):
 		inbound.AckUnread(s, f)
@@ -198,6 +209,9 @@ func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why er
 	}
 	if waits {
 		r.unreadable.add(inbound.KeyOf(f))
+	}
+	if waits && r.cfg.SharedIdentity && errors.Is(why, crypto.ErrUnknownKey) {
+		r.former.watch(f)
 	}
 	if !r.cfg.Pool {
 		r.unreadable.warnSoon(r.cfg.Logger, f.Sender, why)

@@ -62,6 +62,7 @@ type session struct {
 
 	transport transport.Conn // beneath conn
 	conn      *brepclient.Client
+	frames    *frameReader // of conn
 	link      *exchange.Link
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit
@@ -72,7 +73,7 @@ type session struct {
 // run uses the connection until it ends or life is done, and returns why. It calls started as soon
 // as requests can be made.
 func (s *session) run(life context.Context, started func()) error {
-	ctx, cancel := context.WithCancel(life)
+	ctx, cancel := context.WithCancelCause(life)
 	s.conn.WatchAnswers()
 	relay := s.conn.Relay()
 	s.out.Rewind(relay.Features&handshake.FeatureDurable != 0)
@@ -83,7 +84,8 @@ func (s *session) run(life context.Context, started func()) error {
 	s.cfg.Trace.Connected(relay)
 	s.receiver.groups.driver.Login().Connecting()
 	defer s.receiver.groups.driver.Login().Disconnected()
-	s.receiver.connect(s.conn)
+	s.frames = &frameReader{conn: s.conn}
+	s.receiver.connect(ctx, cancel, s.frames)
 	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
 	greeting := s.askCapabilities(ctx)
 	s.receiver.groups.driver.Login().PublishCard(ctx, relay.Key)
@@ -120,8 +122,11 @@ func (s *session) run(life context.Context, started func()) error {
 		wg.Go(func() { s.followRole(ctx) })
 	}
 	err := s.read(ctx)
+	if context.Cause(ctx) == errKeyArrived {
+		err = errKeyArrived
+	}
 	s.out.Disconnect()
-	cancel()
+	cancel(nil)
 	wg.Wait()
 	s.subs.Disconnect()
 	return err
@@ -330,7 +335,7 @@ func (s *session) read(ctx context.Context) error {
 		if err := s.receiver.in.AwaitRoom(ctx); err != nil {
 			return err
 		}
-		f, err := s.conn.Receive()
+		f, err := s.frames.next()
 		since := waited
 		waited = 0
 		switch {

@@ -9,8 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
 func TestUnreadableLettersAreCounted(t *testing.T) {
@@ -43,6 +45,24 @@ func TestUnreadableLettersAreCounted(t *testing.T) {
 		b = r.client(bob, func(c *Config) { c.DiscardUnreadable = true })
 		time.Sleep(time.Minute)
 		require.Zero(t, b.Stats().Unreadable)
+		require.Zero(t, r.inboxLen(bob))
+	})
+}
+
+func TestGroupsOnlySessionKeepsAnUnreadableGroupLetterUntilItIsStale(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		bob := testenv.NumberedIdentity(2)
+		r.visit(bob, func(c *Config) { c.Store = inbox.NewMemoryState(nil) })
+		alice := r.client(testenv.NumberedIdentity(1), nil)
+		send(t, alice, bob, "for the device with the Store", Until(Stored), func(o *sendOptions) { o.idPrefix = roster.HostedMarker })
+		require.NoError(t, alice.Close())
+
+		r.skip(crypto.MaxCardLife - time.Hour)
+		r.visit(bob, allOf(standby, groupsOnly))
+		require.Equal(t, 1, r.inboxLen(bob))
+
+		r.skip(2 * time.Hour)
+		r.visit(bob, allOf(standby, groupsOnly))
 		require.Zero(t, r.inboxLen(bob))
 	})
 }

@@ -117,3 +117,28 @@ func storeOf(device func(*Config)) inbox.State {
 	device(&c)
 	return c.Store
 }
+
+func TestShortVisitsEraseOldKeys(t *testing.T) {
+	for _, becomesShared := range []bool{false, true} {
+		bubble(t, func(t *testing.T, plain *rig) {
+			r := yearRig{plain, withStore(false)}
+			r.dialect.Durable, r.state = true, inbox.NewMemoryState(nil)
+			r.visit(yearsRecipient, r.device)
+			var record []byte
+			for range 7 {
+				c := r.client(yearsRecipient, allOf(r.device, func(c *Config) { c.SharedIdentity = becomesShared }))
+				require.NoError(t, c.SyncInbox(t.Context()))
+				record = formerRecord(t, c)
+				require.NoError(t, c.Close())
+				r.skip(50 * day)
+			}
+			cards := keys(t, storeOf(r.device), cardsBucket, yearsRecipient)
+			if becomesShared {
+				require.Empty(t, cards)
+				require.Nil(t, record)
+			} else {
+				require.Len(t, cards, 3)
+			}
+		})
+	}
+}

@@ -154,6 +154,26 @@ func TestJobsWaitForRoomAmongTheDead(t *testing.T) {
 	})
 }
 
+func TestNewWorkerRunsTheJobsOfAFormerSingleWorker(t *testing.T) {
+	inBoth(t, func(w *world) {
+		single := client.Config{Identity: w.pool, Store: inbox.NewMemoryState(nil)}
+		require.NoError(w, w.connect(single).Close())
+		producer := w.producer()
+		w.send(producer, "before")
+		single.Pool = true
+		require.NoError(w, w.connect(single).Close())
+		w.send(producer, "after", "bad")
+		require.NoError(w, producer.Close())
+
+		w.worker(only("bad", fail), client.MaxAttempts(1))
+		time.Sleep(time.Second)
+		assert.ElementsMatch(w, []string{"before/1", "after/1", "bad/1"}, w.ran())
+		dead := w.deadLetters(w.operator())
+		require.Len(w, dead, 1)
+		assert.Equal(w, "bad", dead[0].Text())
+	})
+}
+
 func TestWhatAWorkerCannotTakeIsBuried(t *testing.T) {
 	inBoth(t, func(w *world) {
 		former := client.Config{Identity: w.pool, Store: inbox.NewMemoryState(nil)}

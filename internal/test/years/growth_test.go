@@ -152,12 +152,26 @@ func (w *world) recordsAllowed() map[string]bool {
 		if p.hasAskedToJoin {
 			names = append(names, "refusals")
 		}
+		if p.hasLinked {
+			names = append(names, "cards")
+		}
 		for _, name := range names {
 			key, id := p.key(), p.identity.RecordID(name)
 			allowed[string(key[:])+string(id[:])] = true
 		}
 	}
 	return allowed
+}
+
+// checkFormerCards checks that a stored record is a deletion if it is that of former cards, which have all expired.
+func (w *world) checkFormerCards(item inbox.Item) {
+	const deletionSize = 12 + 256 + 16 // nonce, the shortest plaintext, tag
+	for _, p := range w.people {
+		key, id := p.key(), p.identity.RecordID("cards")
+		if strings.HasPrefix(item.Key, string(key[:])+string(id[:])) {
+			w.check(len(item.Value) == deletionSize, "the former cards of %v still take %d bytes", p, len(item.Value))
+		}
+	}
 }
 
 // listGroups logs in as a primary session, which makes the relay look at all rosters.
@@ -179,6 +193,7 @@ func (h *host) count() (entries int, items map[string]int) {
 		const keyAndID = 32 + 16 // the version follows
 		if bucket == "brep-record-data-v1" && records[item.Key[:keyAndID]] {
 			delete(records, item.Key[:keyAndID])
+			w.checkFormerCards(item)
 			return nil
 		}
 		items[bucket]++

@@ -36,6 +36,9 @@ func (d *device) recordCard() {
 	}
 	if account.cardOf != cardOf {
 		d.formerCard = account.cardOf
+		if d.formerCard == d { // the device has become shared, and has given its keys to the other devices
+			d.formerCard = nil
+		}
 		d.cardChanged = time.Now()
 		account.cardOf = cardOf
 	}

@@ -35,6 +35,7 @@ type person struct {
 	devices     []*device
 	deviceCount int
 	isShared    bool      // Config.SharedIdentity
+	hasLinked   bool      // a device has become shared
 	formerCard  *device   // has the keys of the card before the current one
 	cardChanged time.Time // contacts may use the former card for ten minutes
 
@@ -227,6 +228,7 @@ func (w *world) linkDevice() {
 
 	old.disconnect()
 	old.isShared = true
+	old.hasLinked = true
 	old.addDevice().connect(w.home)
 }
 

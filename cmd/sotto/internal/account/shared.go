@@ -31,8 +31,10 @@ func (a *Account) OtherDeviceRemedy() string {
 	if a.IsShared() {
 		where = "that device"
 	}
-	return fmt.Sprintf("its key is in the identity's %s directory on another device. On %s, run sotto device shared on, "+
-		"so that all devices can read new mail (without forward secrecy). Then run sotto recv on that device", StateSuffix, where)
+	return fmt.Sprintf("its key is in the identity's %s directory on another device. On %s, run sotto device shared on "+
+		"unless it is on already, so that all devices can read your mail (without forward secrecy). "+
+		"Then run sotto recv on that device. If that device is an application, start it with its option for a shared identity",
+		StateSuffix, where)
 }
 
 // SetShared remembers whether other devices use the identity in a file.

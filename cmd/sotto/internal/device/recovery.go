@@ -46,7 +46,7 @@ func (o *Options) shareForRecovery(file string) {
 	o.Console.Warnf("your identity is now shared, so that this key can open future letters; to give that up for forward secrecy, "+
 		"run sotto device shared off%s", flag)
 	if stateDir := file + account.StateSuffix; console.Exists(stateDir) {
-		o.Console.Warnf("run sotto recv%s now and again in ten minutes, unless recv --follow is running; "+
+		o.Console.Warnf("run sotto recv%s now, unless recv --follow is running; "+
 			"until then, letters to you may need the keys in %s", flag, stateDir)
 	}
 }
@@ -86,7 +86,7 @@ func Restore(ctx context.Context, o *Options) error {
 			"with sotto use URL or SOTTO_RELAY")
 	}
 	o.Console.Warnf("if another device still has this identity, go to that device and run sotto device shared on, " +
-		"and then sotto recv; mail that is already waiting may open only on that device")
+		"and then sotto recv; you can leave that out if sotto recv has run there since the recovery key was printed")
 	return o.printStored("restored", id.Public(), slot, kept)
 }
 

@@ -167,7 +167,8 @@ func (o *Options) explain(ctx context.Context, err error) error {
 	case errors.Is(err, pairing.ErrExpired) && o.IfUnvisited != nil && o.IfUnvisited() != "":
 		return fmt.Errorf("the code has expired, because nobody connected within %v; start again, with --expire for more time; %s", o.Expire, o.IfUnvisited())
 	case errors.Is(err, pairing.ErrExpired) && !o.Temporary:
-		return fmt.Errorf("the code has expired, because nobody with another identity than yours used it within %v; start again, with --expire for more time", o.Expire)
+		return fmt.Errorf("the code has expired, because nobody used it within %v; it works only for another identity; "+
+			"start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrExpired):
 		return fmt.Errorf("the code has expired, because nobody used it within %v; start again, with --expire for more time", o.Expire)
 	case errors.Is(err, pairing.ErrUnreachable):

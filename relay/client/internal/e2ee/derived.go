@@ -161,17 +161,21 @@ func (r *Keyring) derivedAs(suite crypto.Suite, id crypto.KeyID, sent time.Time)
 			if err != nil {
 				return
 			}
-			secret := keys.Secret()
-			private := secret[:32]
-			if suite == crypto.SuiteXWing {
-				private = secret[32:]
-			}
-			key, err := crypto.NewOpenKey(r.identity.Public(), suite, id, private)
+			key, err := r.openKeyOf(keys.Secret(), suite, id)
 			if err != nil || !yield(key) {
 				return
 			}
 		}
 	}
+}
+
+// openKeyOf returns the key of a suite from a card's secret.
+func (r *Keyring) openKeyOf(secret [64]byte, suite crypto.Suite, id crypto.KeyID) (*crypto.OpenKey, error) {
+	private := secret[:32]
+	if suite == crypto.SuiteXWing {
+		private = secret[32:]
+	}
+	return crypto.NewOpenKey(r.identity.Public(), suite, id, private)
 }
 
 // halfLife returns the time at which a card is due for renewal.

@@ -27,9 +27,9 @@ const (
 	// still being retried or wait in an inbox.
 	KeyRetention = 14*24*time.Hour + clockSkew
 
-	// backlogTime is how long a relay is given, after it has accepted a card, to begin delivering the letters that
+	// BacklogTime is how long a relay is given, after it has accepted a card, to begin delivering the letters that
 	// have waited. These letters show which keys are still needed.
-	backlogTime = time.Second
+	BacklogTime = time.Second
 
 	// maxCards bounds the cards that are issued because another client has published a newer one.
 	maxCards = 1024
@@ -41,13 +41,17 @@ var ErrSuperseded = errors.New("client: the relay has a newer card of this ident
 // An ownCard is one of our cards, with the keys that open what is sealed to it.
 type ownCard struct {
 	card *crypto.Card
+	keys *crypto.CardKeys
 	open []*crypto.OpenKey
 }
 
 func newOwnCard(card *crypto.Card, keys *crypto.CardKeys) (ownCard, error) {
 	open, err := keys.OpenKeys(card)
-	return ownCard{card, open}, err
+	return ownCard{card, keys, open}, err
 }
+
+// isMarker reports whether the card only records a time (see markReturn). Such a card is never valid, and is not published.
+func (o ownCard) isMarker() bool { return o.card.NotAfter().Equal(o.card.NotBefore()) }
 
 // isObsolete reports whether no message sealed to the card can arrive any more. later are the cards that were issued after it.
 //
@@ -100,7 +104,9 @@ type Keyring struct {
 	renewed   chan struct{} // closed when the current card changes
 	published *crypto.Card  // the latest card that the relay has accepted, or nil
 
-	// neededAt records, for each card in random, when a letter last arrived for it after waiting at the relay for a
+	former map[crypto.KeyID][]*crypto.OpenKey // see AddFormer
+
+	// neededAt records, for each key in random and former, when a letter last arrived for it after waiting at the relay for a
 	// day or more. The application may not have handled that letter yet.
 	neededAt map[crypto.KeyID]time.Time
 }
@@ -118,6 +124,7 @@ func NewKeyring(
 		identity: id, identityKey: identityKey, stored: stored, issuing: issuing, logger: logger, now: now,
 		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
 		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}), neededAt: make(map[crypto.KeyID]time.Time),
+		former: make(map[crypto.KeyID][]*crypto.OpenKey),
 	}
 	if err := r.load(ctx); err != nil {
 		return nil, err
@@ -129,14 +136,14 @@ func NewKeyring(
 }
 
 // markReturn keeps the last stored key of a device that has become shared from being erased at once after a long absence,
-// when messages may still wait for it. It stores a successor that is not published, from which isObsolete then counts.
+// when messages may still wait for it. It stores a marker as the key's successor, from which isObsolete then counts.
 func (r *Keyring) markReturn(ctx context.Context) error {
 	defer r.lock()()
 	n := len(r.random)
-	if r.issuing != Derived || n == 0 || !r.random[n-1].isObsolete(r.now(), nil) {
+	if r.issuing != Derived || n == 0 || r.random[n-1].isMarker() || !r.random[n-1].isObsolete(r.now(), nil) {
 		return nil
 	}
-	return r.renew(ctx, 0)
+	return r.issue(ctx, 0, 0)
 }
 
 // Current returns the card that contacts should use, or nil if none could be issued. The channel
@@ -198,15 +205,20 @@ func (r *Keyring) Run(ctx context.Context) {
 		select {
 		case <-t.C:
 		case <-r.wake:
-			if !retry.Sleep(ctx, backlogTime) {
+			if !retry.Sleep(ctx, BacklogTime) {
 				return
 			}
 		case <-ctx.Done():
 			return
 		}
-		if err := r.maintain(ctx); err != nil && ctx.Err() == nil {
-			r.logFailure(err)
-		}
+		r.Tend(ctx)
+	}
+}
+
+// Tend does at once what Run does from time to time. The letters that have waited at the relay must have arrived.
+func (r *Keyring) Tend(ctx context.Context) {
+	if err := r.maintain(ctx); err != nil && ctx.Err() == nil {
+		r.logFailure(err)
 	}
 }
 
@@ -272,7 +284,7 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	}
 	cards := r.random // which is replaced, and never modified
 	for i, old := range cards {
-		if !old.isObsolete(now, cards[i+1:]) || r.isNeeded(old.card, now) {
+		if !old.isObsolete(now, cards[i+1:]) || r.isNeeded(old.card.KeyID(), now) {
 			continue
 		}
 		if err := r.stored.Delete(ctx, old.card.Serial()); err != nil {
@@ -299,18 +311,21 @@ func (r *Keyring) noteLetter(id crypto.KeyID, sent time.Time) {
 			r.neededAt[own.card.KeyID()] = r.now()
 		}
 	}
+	if r.former[id] != nil {
+		r.neededAt[id] = r.now()
+	}
 }
 
-func (r *Keyring) isNeeded(card *crypto.Card, now time.Time) bool {
+func (r *Keyring) isNeeded(id crypto.KeyID, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return now.Sub(r.neededAt[card.KeyID()]) < KeyRetention
+	return now.Sub(r.neededAt[id]) < KeyRetention
 }
 
 // isFresh reports whether the newest stored card is valid and not yet due for renewal.
 func (r *Keyring) isFresh(now time.Time) bool {
 	n := len(r.random)
-	if n == 0 {
+	if n == 0 || r.random[n-1].isMarker() {
 		return false
 	}
 	from := r.random[n-1].card.NotBefore()
@@ -324,9 +339,13 @@ func (r *Keyring) isPublished() bool {
 	return r.published != nil && r.published == r.newest()
 }
 
-// renew issues and stores a card with random keys and a serial greater than above. Serials are
-// based on the time, so that they increase even if the store is lost.
 func (r *Keyring) renew(ctx context.Context, above uint64) error {
+	return r.issue(ctx, above, cardLife)
+}
+
+// issue stores a new card with random keys and a serial greater than above. Serials are
+// based on the time, so that they increase even if the store is lost.
+func (r *Keyring) issue(ctx context.Context, above uint64, life time.Duration) error {
 	now := r.now()
 	serial := max(uint64(now.UnixMilli()), above+1)
 	if n := len(r.random); n > 0 { // the clock may have been set back
@@ -337,7 +356,7 @@ func (r *Keyring) renew(ctx context.Context, above uint64) error {
 		return err
 	}
 	from := now.Add(-clockSkew) // in case our clock is ahead of the relay's or a contact's
-	card, err := crypto.NewCard(r.identity, r.stored.UnusedSerial(serial), from, from.Add(cardLife), keys)
+	card, err := crypto.NewCard(r.identity, r.stored.UnusedSerial(serial), from, from.Add(life), keys)
 	if err != nil {
 		return err
 	}
@@ -376,6 +395,9 @@ func (r *Keyring) update(change func()) {
 	}
 	if r.reissued != nil {
 		open = append(open, r.reissued.open...)
+	}
+	for _, keys := range r.former {
+		open = append(open, keys...)
 	}
 	r.open = open
 	if r.newest() != before {

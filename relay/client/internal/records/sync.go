@@ -124,6 +124,24 @@ func (t *Table) download(ctx context.Context) error {
 	return nil
 }
 
+// Peek returns a request for one record, and a function that finds the record's data in the relay's response, or returns nil.
+// It serves a caller that cannot wait for the turn. The device's copy follows later.
+func (t *Table) Peek(name string) (request []byte, dataOf func(response []byte) []byte) {
+	t.markUsed()
+	get := recordwire.Message{Type: recordwire.GetVerb, ID: t.cfg.Identity.RecordID(name)}
+	return get.Encode(), func(response []byte) []byte {
+		answer, err := recordwire.Decode(response)
+		if err != nil {
+			return nil
+		}
+		r, err := t.sealer.open(get.ID, answer.Version, answer.Data)
+		if err != nil {
+			return nil
+		}
+		return r.data
+	}
+}
+
 // fetch takes one record from the relay. One that is not authentic counts as lost, and may be replaced.
 func (t *Table) fetch(ctx context.Context, id recordwire.ID) error {
 	get := recordwire.Message{Type: recordwire.GetVerb, ID: id}
