@@ -181,7 +181,7 @@ export class Client extends Emitter<ClientEvents> {
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
-    const former = isShared ? new FormerCards(this.recordTable, () => this.refetch()) : undefined;
+    const former = isShared ? new FormerCards(this.recordTable) : undefined;
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
@@ -389,7 +389,8 @@ export class Client extends Emitter<ClientEvents> {
 
   /**
    * Starts the client and resolves once it is logged in and has published its card, for which it
-   * gives the relay 5 s. A new device also waits for the groups of its identity. Failed attempts are retried, so the call rejects
+   * gives the relay 5 s. A new device also waits for the groups of its identity. A device that has just become shared waits
+   * until the other devices can get the keys in its storage. Failed attempts are retried, so the call rejects
    * only on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` with the detail `relay-too-old`.
    * Aborting the signal ends the wait but does not stop the client.
    */

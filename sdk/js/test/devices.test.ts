@@ -7,7 +7,7 @@ import { DeviceLog, type DeviceLogEntry, SharedMap } from '../src/devices/index.
 import { decodePart, encodePart, maxPartBytes, mergeParts, type Part, partCount, partOf } from '../src/devices/mapformat.js';
 import { type Client, Identity } from '../src/index.js';
 import { Disk } from './helpers.js';
-import { closeClients, idleClient, type Relay, scratch, startRelay, until } from './relay.js';
+import { closeClients, idleClient, newClient, type Relay, scratch, startRelay, until } from './relay.js';
 import { seeded } from './seeded.js';
 
 let relay: Relay;
@@ -164,17 +164,36 @@ test('letters that are acknowledged later do not hold up the next, up to a limit
   assert.deepEqual(waiting.map(({ text }) => Number(text)), [...sent.keys(), 0]);
 });
 
-test('a new device opens a letter that is sealed to the card from before the identity was shared', async () => {
+test('a new device opens a letter for the card from before the identity was shared, ahead of later letters', async () => {
   const [identity, storage] = [await Identity.generate(), new Disk()];
-  const [alone, friend] = [idleClient(relay, { identity, storage }), (await person())()];
+  const friendsIdentity = await Identity.generate();
+  const [alone, friend] = [idleClient(relay, { identity, storage }), idleClient(relay, { identity: friendsIdentity })];
   alone.on('message', () => undefined);
   await Promise.all([alone.connect(), friend.connect()]);
   await friend.send(identity.key, 'before', { until: 'read' });
   await alone.close();
   const phone = idleClient(relay, { identity, storage, sharedIdentity: true });
   await phone.connect();
-  await phone.recordTable.sync();
   await phone.close();
+  await friend.send(identity.key, 'dinner at 7');
+  await friend.close();
+  const restarted = await newClient(relay, { identity: friendsIdentity }); // which finds the new card
+  await restarted.send(identity.key, 'make that 8');
+  await restarted.close();
+
+  const laptop = idleClient(relay, { identity, storage: new Disk(), sharedIdentity: true });
+  const events: string[] = [];
+  laptop.on('message', ({ text }) => events.push(text));
+  laptop.on('unreadable', () => events.push('unreadable'));
+  await laptop.connect();
+  await until(() => events.length >= 2);
+  assert.deepEqual(events, ['dinner at 7', 'make that 8']);
+});
+
+test('a running device gets a letter whose key is shared later', async () => {
+  const [identity, storage] = [await Identity.generate(), new Disk()];
+  await (await newClient(relay, { identity, storage })).close();
+  const friend = await newClient(relay);
   await friend.send(identity.key, 'dinner at 7');
   await friend.close();
 
@@ -183,8 +202,12 @@ test('a new device opens a letter that is sealed to the card from before the ide
   laptop.on('message', ({ text }) => events.push(text));
   laptop.on('unreadable', () => events.push('unreadable'));
   await laptop.connect();
-  await until(() => events.length > 0);
-  assert.deepEqual(events, ['dinner at 7']);
+  await until(() => events.length === 1);
+  const phone = idleClient(relay, { identity, storage, sharedIdentity: true });
+  await phone.connect();
+  await phone.close();
+  await until(() => events.length === 2);
+  assert.deepEqual(events, ['unreadable', 'dinner at 7']);
 });
 
 test('a device resumes where it was, and a new one gets what has not been deleted', async () => {

@@ -181,7 +181,7 @@ export class FakeRelay {
       this.cards.set(hex(f.sender), Uint8Array.from(atob(card!), (x) => x.charCodeAt(0)));
       if (letter_keys) this.opensLetterKeys.add(hex(f.sender));
       conn.respond(f, {});
-    } else if (t === 'put_lasting_card') {
+    } else if (t === 'put_lasting_card' || t === 'get_record') {
       conn.respond(f, {});
     } else if (t === 'get_card' && this.cards.has(key!)) {
       conn.respond(f, { card: base64(this.cards.get(key!)!), letter_keys: this.opensLetterKeys.has(key!) });

@@ -6,11 +6,12 @@ import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { concat, utf8 } from '../src/util/bytes.js';
-import { type Client, formatRecoveryKey, Identity } from '../src/index.js';
+import { type Client, formatRecoveryKey, Identity, parseRecoveryKey } from '../src/index.js';
 import {
   type Code, type Confirm, devicePurpose, invite, join, offerIdentity, type Question, receiveIdentity, UnconfirmedError,
 } from '../src/pairing/index.js';
-import { closeClients, GoClient, newClient, type Relay, startRelay } from './relay.js';
+import { collect, Disk } from './helpers.js';
+import { closeClients, GoClient, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
 
 let relay: Relay;
 
@@ -158,4 +159,37 @@ test('the program reads and prints the recovery keys of the SDK', async () => {
   restoring.child.stdin!.end(key);
   await restoring;
   assert.equal(await go.run('device recovery-key'), `${key}\n`);
+});
+
+test("the program opens a letter for the SDK's former card", async () => {
+  const [identity, storage, friend] = [await Identity.generate({ extractable: true }), new Disk(), await newClient(relay)];
+  await (await newClient(relay, { identity, storage })).close();
+  await friend.send(identity.key, 'to the former card');
+  await friend.close();
+  const phone = await newClient(relay, { identity, storage, sharedIdentity: true });
+  assert.notEqual(phone.recordTable.cached('cards').length, 0, 'connect waits until the relay has the keys');
+  await phone.close();
+
+  const go = new GoClient(relay);
+  const restoring = go.start('device restore');
+  restoring.child.stdin!.end(await formatRecoveryKey(identity));
+  await restoring;
+  assert.match(await go.run('recv'), /to the former card/);
+});
+
+test("the SDK opens a letter for the program's former card", async () => {
+  const [go, friend] = [new GoClient(relay), await newClient(relay)];
+  const key = await go.key();
+  await go.run('recv', '--state');
+  await friend.send(key, 'first');
+  const identity = await parseRecoveryKey(await go.run('device recovery-key'));
+  await go.run('recv');
+  await friend.send(key, 'to the former card');
+  await friend.close();
+
+  const laptop = idleClient(relay, { identity, sharedIdentity: true });
+  const letters = collect(laptop, 'message');
+  await laptop.connect();
+  await until(() => letters.length > 0);
+  assert.equal(letters[0]!.text, 'to the former card');
 });

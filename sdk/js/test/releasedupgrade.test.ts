@@ -167,7 +167,10 @@ for (const commit of releases) {
 for (const commit of releasesFrom('d6342203')) {
   test(`the records that devices of ${commit} wrote open whole`, async (t) => {
     const { written, dir } = recorded<WrittenByDevices>(t, `devices-${commit}`);
-    const relay = await FakeRelay.start();
+    const relay = await FakeRelay.start({
+      // A shared device waits for the capabilities, which say that there is no record for its former cards.
+      onFrame: (f, conn) => (requestIn(f).t === 'capabilities' ? conn.respond(f, {}) : undefined),
+    });
     const start = (device: Device) => resume(t, dir, device, (options) => relay.client({ ...options, sharedIdentity: true }));
     const phone = await start('phone');
     const laptop = await start('laptop');

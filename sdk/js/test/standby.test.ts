@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, mock, test } from 'node:test';
 import { base64, fromBase64, view } from '../src/util/bytes.js';
+import { Patience } from '../src/util/patience.js';
 import { type Card, decodeCard, maxCardLife, sealKeyOf } from '../src/crypto/card.js';
 import { openSealed, seal } from '../src/crypto/seal.js';
 import { openLog } from '../src/history/index.js';
 import { type Client, type ClientOptions, Identity, MemoryStorage, SottoError } from '../src/index.js';
 import { Keyring } from '../src/e2ee/keyring.js';
-import type { Requests } from '../src/session/requests.js';
 import { collect, Disk } from './helpers.js';
 import { closeClients, idleClient, newClient, type Relay, startRelay, until } from './relay.js';
 
@@ -150,7 +150,7 @@ test('a secondary client renews a derived card, and leaves a valid one with rand
     return { card: published };
   };
   const announce = async (storage: MemoryStorage, secondary: boolean) => {
-    const keyring = new Keyring(identity, storage, 'card/', { ask } as unknown as Requests, assert.fail, { secondary });
+    const keyring = new Keyring(identity, storage, 'card/', { ask, patience: new Patience() }, assert.fail, { secondary });
     await keyring.announce();
     keyring.close();
     return base64((await keyring.announced()).encoded);
@@ -178,7 +178,7 @@ test('a derived card lasts as long as the one that it replaces, and its keys are
     published = card;
     return {};
   };
-  const open = (storage: MemoryStorage) => new Keyring(identity, storage, 'card/', { ask } as unknown as Requests, assert.fail);
+  const open = (storage: MemoryStorage) => new Keyring(identity, storage, 'card/', { ask, patience: new Patience() }, assert.fail);
   const announce = async (keyring: Keyring) => {
     await keyring.announce();
     keyring.close();

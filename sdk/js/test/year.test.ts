@@ -104,9 +104,9 @@ describe('a letter that has waited for a year opens, and is handled once', { ski
   test('if it is sealed to the previous card, to one from before the identity was shared, or is left unhandled', async (t) => {
     const { relay, pass } = await setUp(t);
     const [renewing, sharing, idle] = await Promise.all([newDevice(), newDevice(), newDevice()]);
-    await visit(relay, renewing);
-    await pass(45);
-    for (const recipient of [sharing, idle]) await visit(relay, recipient);
+    for (const recipient of [renewing, sharing]) await visit(relay, recipient);
+    await pass(45); // both cards are due for renewal
+    await visit(relay, idle);
     const sender = await newClient(relay);
     for (const { identity } of [renewing, sharing]) await sender.send(identity.key, 'first');
     const second = { ...sharing, storage: new Disk(), sharedIdentity: true };

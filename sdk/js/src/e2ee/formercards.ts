@@ -3,11 +3,22 @@
 
 import { type Bytes, equal, fromHex, fromUTF8, hex, utf8 } from '../util/bytes.js';
 import type { CardSecret } from '../crypto/card.js';
-import { malformed } from '../errors.js';
+import { asError, malformed, SottoError } from '../errors.js';
 import { NoRecords, type RecordTable } from '../identityrecords/table.js';
+import { sleep } from '../session/pacer.js';
+import { mayPass } from '../util/patience.js';
+import type { Session } from '../session/session.js';
 
 const recordName = 'cards';
 const version = 1;
+const fetchPause = 1000; // ms
+const maxFetchPause = 8000; // after a temporary refusal
+
+/** Once letters have waited in vain for fetchPatience, over any number of connections, no letter waits for giveUpTime. */
+const fetchPatience = 120_000;
+const giveUpTime = 10 * 60_000;
+
+const maxMissingKeys = 64; // that one session watches for
 
 /**
  * A row of the record. The id and the secret are in hex, and `expires` is in ms since 1970. The row is removed once it has
@@ -16,24 +27,65 @@ const version = 1;
 export type FormerCard = [id: string, secret: string, expires: number];
 
 export class FormerCards {
-  /** The ids that are looked for, while the record is being read. */
-  private search: { ids: Bytes[]; done: Promise<void> } | undefined;
+  /** The rows that `fetch` has found last. The device's copy of the record may not have them yet. */
+  private fetched: FormerCard[] = [];
+  /** The latest fetch of each session, and when it ended. */
+  private readonly fetches = new WeakMap<Session, { done: Promise<void>; endedAt: number }>();
+  private waited = 0; // ms, since the relay last gave a final answer
+  private gaveUpAt = -Infinity;
+  /** The ids of the keys for which the latest session has left letters at the relay. */
+  private missing: { session: Session; ids: Set<string> } | undefined;
 
-  /** refetch has the relay deliver the skipped letters again. */
-  constructor(private readonly records: RecordTable, private readonly refetch: () => void) {}
+  constructor(private readonly records: RecordTable) {
+    records.onChange((name) => {
+      if (name !== recordName || !this.cached().some(([id]) => this.missing?.ids.has(id))) return;
+      const message = 'logging in again, to get the messages whose key another device has shared';
+      this.missing?.session.abandon(new SottoError('disconnected', message));
+    });
+  }
 
-  /** Looks only at the device's copy of the record. */
+  /** Ends the session if the key of a letter that it has left at the relay is shared later. Only a login delivers it again. */
+  watch(id: Bytes, session: Session): void {
+    if (this.missing?.session !== session) this.missing = { session, ids: new Set() };
+    if (this.missing.ids.size < maxMissingKeys && this.secretOf(id) === undefined) this.missing.ids.add(hex(id));
+  }
+
+  /** Does no I/O. */
   secretOf(id: Bytes): CardSecret | undefined {
-    const row = this.cached().find(([other]) => other === hex(id));
+    const row = [...this.fetched, ...this.cached()].find(([other]) => other === hex(id));
     return row && fromHex(row[1], 64);
   }
 
-  /** Reports whether the relay's record has a card that was unknown. If so, its letters come again. It never rejects. */
-  async find(id: Bytes): Promise<boolean> {
-    this.search ??= { ids: [], done: this.refresh() };
-    this.search.ids.push(id);
-    await this.search.done;
-    return this.secretOf(id) !== undefined;
+  /** Reads the relay's record. Anyone can send letters for a key that does not exist, so it does that at most once a second. */
+  fetch(session: Session): Promise<void> {
+    const latest = this.fetches.get(session);
+    if (latest !== undefined && performance.now() - latest.endedAt < fetchPause) return latest.done;
+    const fetch = {
+      endedAt: Infinity,
+      done: this.fetchPatiently(session).then(() => {
+        fetch.endedAt = performance.now();
+      }),
+    };
+    this.fetches.set(session, fetch);
+    return fetch.done;
+  }
+
+  private async fetchPatiently(session: Session): Promise<void> {
+    while (performance.now() - this.gaveUpAt >= giveUpTime) {
+      const began = performance.now();
+      try {
+        const record = await this.records.peek(recordName, session);
+        if (record.length > 0) this.fetched = usableRows(record);
+        break;
+      } catch (err) {
+        if (session.open && !mayPass(err) && asError(err).code !== 'rate-limited') break;
+      }
+      await sleep(Math.min(fetchPause + this.waited, maxFetchPause), session.signal).catch(() => undefined);
+      this.waited += performance.now() - began;
+      if (this.waited >= fetchPatience) this.gaveUpAt = performance.now();
+      else if (!session.open) return;
+    }
+    this.waited = 0;
   }
 
   /** Adds this device's cards to the record. */
@@ -51,11 +103,7 @@ export class FormerCards {
   }
 
   private cached(): FormerCard[] {
-    try {
-      return decodeFormerCards(this.records.cached(recordName));
-    } catch {
-      return []; // `share` reports it
-    }
+    return usableRows(this.records.cached(recordName));
   }
 
   private async update(edit: (known: FormerCard[]) => FormerCard[]): Promise<void> {
@@ -69,12 +117,13 @@ export class FormerCards {
       if (!(err instanceof NoRecords)) throw err;
     });
   }
+}
 
-  private async refresh(): Promise<void> {
-    await this.records.refresh().catch(() => undefined); // the letters are unreadable then
-    const { ids } = this.search!;
-    this.search = undefined;
-    if (ids.some((id) => this.secretOf(id) !== undefined)) this.refetch();
+function usableRows(record: Bytes): FormerCard[] {
+  try {
+    return decodeFormerCards(record);
+  } catch {
+    return []; // `share` reports it
   }
 }
 

@@ -14,7 +14,7 @@ import {
 import type { Identity } from '../crypto/identity.js';
 import { derivedOpenKey, type OpenKey } from '../crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
-import { asError, type SottoError } from '../errors.js';
+import { asError, SottoError } from '../errors.js';
 import type { FormerCard, FormerCards } from './formercards.js';
 import { sleep } from '../session/pacer.js';
 import { pauseIfBusy } from '../util/pause.js';
@@ -31,6 +31,9 @@ const cardRenew = maxCardLife / 2;
  */
 const keyTime = 15 * 24 * 3600 * 1000;
 
+/** How many cards one device gives to the identity's other devices. Only devices that compete have more valid cards. */
+const maxShared = 16;
+
 /** A card that starts further in the future than this is replaced. */
 const earlyUse = 10 * 60 * 1000;
 
@@ -39,6 +42,12 @@ const tendTime = 3600 * 1000;
 
 /** How long a login waits for the relay's answer about the card. */
 const answerTime = 5000;
+
+/**
+ * How long a login waits for former cards to be shared. The relay's answers come behind the waiting letters, and this may be the
+ * device's last login.
+ */
+const sharingTime = 120_000;
 
 /**
  * How long the client waits for the relay to start delivering stored letters, in ms. Those letters show whether an old key is
@@ -71,6 +80,7 @@ export class Keyring {
   private hasTended = false; // as the primary client
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
+  private sharing: Promise<void> = Promise.resolve(); // the latest call of shareFormer
   private working: Promise<void> | undefined; // in turn
   private outage: Backoff | undefined; // of the storage; letters share it, so that their waits do not add up
   private timer: ReturnType<typeof setInterval> | undefined;
@@ -140,7 +150,8 @@ export class Keyring {
 
   /**
    * Sees to it that the relay has a card whose keys we hold, after each login. It resolves when the
-   * relay has accepted or refused the card, has taken too long, or the signal is aborted.
+   * relay has accepted or refused the card, has taken too long, or the signal is aborted. It also waits for former cards to be
+   * shared.
    */
   async announce(signal?: AbortSignal): Promise<void> {
     this.timer ??= setInterval(() => void this.tendAndPut(), tendTime);
@@ -152,6 +163,17 @@ export class Keyring {
     });
     await this.working?.catch(() => undefined); // making the card does not count against the relay
     await sleep(answerTime, anySignal(signal ? [answered.signal, signal] : [answered.signal])).catch(() => undefined);
+    await this.awaitSharing(signal);
+  }
+
+  private async awaitSharing(signal?: AbortSignal): Promise<void> {
+    const ended = new AbortController();
+    void this.sharing.then(() => ended.abort());
+    const stop = anySignal(signal ? [ended.signal, signal] : [ended.signal]);
+    await sleep(sharingTime, stop).catch(() => undefined);
+    if (stop.aborted) return;
+    const message = "the relay has not yet stored this device's keys for the identity's other devices; keep the client connected";
+    this.onError(new SottoError('timeout', message));
   }
 
   /** Returns the current card, once the relay has answered about it. */
@@ -176,7 +198,7 @@ export class Keyring {
   private async tendAndPut(backoff?: Backoff): Promise<void> {
     try {
       await this.tend();
-      this.shareFormer().catch((err: unknown) => this.report(err));
+      this.sharing = this.requests.patience.repeat(() => this.shareFormer()).catch((err: unknown) => this.report(err));
       await this.publish();
       await this.erase();
     } catch (err) {
@@ -191,10 +213,10 @@ export class Keyring {
     if (!['closed', 'unknown-verb', 'legacy-session', 'disconnected'].includes(e.code)) this.onError(e);
   }
 
-  /** Contacts look up a card again once it is due for renewal, so the keys of older ones stay on this device. */
+  /** No contact seals to a card that has expired, so the keys of such cards stay on this device. */
   private async shareFormer(): Promise<void> {
-    const fresh = this.stored.filter(({ card }) => isFresh(card, Date.now()));
-    await this.former?.share(fresh.flatMap(({ card, secret }) =>
+    const valid = this.stored.slice(-maxShared).filter(({ card }) => Date.now() <= card.notAfter);
+    await this.former?.share(valid.flatMap(({ card, secret }) =>
       [card.id, card.letterKeyID].map((id): FormerCard => [hex(id), hex(secret), card.notAfter + keyTime])));
   }
 

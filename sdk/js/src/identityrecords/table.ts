@@ -10,6 +10,7 @@ import type { LogLink } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
 import { sleep } from '../session/pacer.js';
 import type { Answer, Requests } from '../session/requests.js';
+import type { Session } from '../session/session.js';
 import type { Storage } from '../store/storage.js';
 import { Turns } from '../util/turns.js';
 import { Copies } from './copies.js';
@@ -151,6 +152,19 @@ export class RecordTable {
     return this.withTurn(signal, async (turn) => {
       if (this.syncedOn !== turn.link || this.isStale) await this.compare(turn);
     });
+  }
+
+  /**
+   * Returns the relay's data of a record, which is empty after any failure. Unlike `read`, it may be awaited while a frame of
+   * the session is being handled, by one caller at a time. The device's copy follows later.
+   */
+  async peek(name: string, session: Session): Promise<Bytes> {
+    this.use();
+    const id = await this.sealer.idOf(name);
+    const { version, data } = await this.options.requests.askUrgently(session, 'get_record', { id });
+    if (typeof version !== 'string') return none;
+    const record = await this.sealer.open(id, version, fromBase64url(String(data)) ?? none).catch(() => undefined);
+    return record?.data ?? none;
   }
 
   /** Returns a record's data after a `sync`. */

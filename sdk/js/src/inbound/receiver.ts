@@ -108,23 +108,9 @@ export class Receiver {
     }
     let opened: Opened;
     try {
-      opened = await this.decrypt(f).catch((err: unknown) => this.decryptWithFormerCard(f, err));
+      opened = await this.decrypt(f).catch((err: unknown) => this.decryptWithFormerCard(f, session, err));
     } catch (err) {
-      if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
-      if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
-        const remedy = 'read it with the identity file that has that key';
-        return this.unreadable(f, 'was encrypted to another X25519 key', remedy, bury);
-      }
-      if (asError(err).code !== 'unknown-key') throw err;
-      const { suite, keyID } = decodeSealed(f.payload);
-      if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite', upgrade, bury);
-      if (isDispensable(f.id)) { // the group's key is in its roster too
-        this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
-        return 'discard';
-      }
-      this.countUnreadable(f);
-      const notice = this.lacksKey(f, keyID, bury); // it may wait for an answer of the relay, which comes after this frame
-      return this.options.discardUnreadable ? { notice } : undefined;
+      return this.unopened(f, session, err, bury);
     }
     // There is a legacy session only with the option allowLegacy.
     if (!session.legacy && !this.admits(f, opened.protection)) return this.leaveUnsealed(f, bury);
@@ -136,6 +122,28 @@ export class Receiver {
     // Malformed content would be left at the relay if it were found only on delivery.
     validators[opened.content.type]?.(opened.content.data);
     return opened;
+  }
+
+  /** Deals with a frame that `decrypt` has failed to open, and throws the error again if the frame is invalid. */
+  private unopened(f: Frame, session: Session, err: unknown, bury?: Bury): Opening {
+    if (!equal(f.payload.subarray(0, 32), this.options.identity.public)) throw err;
+    if (f.type === Type.encryptedData && asError(err).code === 'unopened') {
+      const remedy = 'read it with the identity file that has that key';
+      return this.unreadable(f, 'was encrypted to another X25519 key', remedy, bury);
+    }
+    if (asError(err).code !== 'unknown-key') throw err;
+    // The session may have ended before the record of former cards was read. The next session gets the letter again.
+    if (this.options.keyring.former !== undefined && !session.open) return undefined;
+    const { suite, keyID } = decodeSealed(f.payload);
+    if (suite !== 2 && suite !== 3) return this.unreadable(f, 'uses an unknown cipher suite', upgrade, bury);
+    if (isDispensable(f.id)) { // the group's key is in its roster too
+      this.options.notices.send(hex(f.sender), f.id, 'unreadable', wantsReply(f));
+      return 'discard';
+    }
+    this.countUnreadable(f);
+    if (isKept(f) && !this.options.pool && !this.options.discardUnreadable) this.options.keyring.former?.watch(keyID, session);
+    const notice = this.lacksKey(f, bury);
+    return this.options.discardUnreadable ? { notice } : undefined;
   }
 
   /** Opens a frame without any effect, and returns undefined unless it would be passed to the listeners. */
@@ -163,18 +171,14 @@ export class Receiver {
     return this.options.pool ? 'stays at the relay as a dead job' : 'stays at the relay';
   }
 
-  /**
-   * Asks the sender to seal a letter again, unless another device has shared the letter's key. It reports whether the notice to
-   * the sender has been queued.
-   */
-  private async lacksKey(f: Frame, keyID: Bytes, bury?: Bury): Promise<boolean> {
-    const { keyring: { former }, notices, pool } = this.options;
-    if (!pool && former !== undefined && (await former.find(keyID))) return false;
+  /** Asks the sender to seal a letter again, and reports whether the notice to the sender has been queued. */
+  private lacksKey(f: Frame, bury?: Bury): Promise<boolean> {
+    const { notices } = this.options;
     // Bury the job before sending the notice, or the relay would take the resealed letter for a duplicate of this job.
     if (!this.options.discardUnreadable) bury?.(Burial.unreadable);
     const isQueued = notices.trySend(hex(f.sender), f.id, 'unreadable', wantsReply(f));
     const remedy = 'read it on the device that used this identity before, or wait for the sender, who is asked to send it again';
-    const advice = former === undefined ? '; if several devices use this identity, set the option sharedIdentity on each' : '';
+    const advice = '; if several devices use this identity, set the option sharedIdentity on each';
     this.reportUnreadable(f, 'was sealed to a key that this client does not have', remedy, advice);
     return isQueued;
   }
@@ -195,14 +199,13 @@ export class Receiver {
     return keyring.openKeys(decodeSealed(f.payload).keyID, f.time).then((keys) => openFrame(identity, keys, f));
   }
 
-  /**
-   * Lets a pool's worker try a letter again with the key of a former card. Only a worker can wait for that key, since its jobs do
-   * not hold up the relay's answers.
-   */
-  private async decryptWithFormerCard(f: Frame, failure: unknown): Promise<Opened> {
-    const { keyring: { former }, pool } = this.options;
-    if (!pool || f.type !== Type.sealed || asError(failure).code !== 'unknown-key') throw failure;
-    if (!(await former!.find(decodeSealed(f.payload).keyID))) throw failure;
+  /** Tries a letter again if another device has shared its key. The session's later letters wait meanwhile. */
+  private async decryptWithFormerCard(f: Frame, session: Session, failure: unknown): Promise<Opened> {
+    const { former } = this.options.keyring;
+    const lacksKey = f.type === Type.sealed && asError(failure).code === 'unknown-key';
+    if (former === undefined || session.legacy || !lacksKey) throw failure;
+    await former.fetch(session);
+    if (former.secretOf(decodeSealed(f.payload).keyID) === undefined) throw failure;
     return this.decrypt(f);
   }
 

@@ -1,6 +1,6 @@
 // The errors for what a relay refuses.
 
-import { type RelayCode, SottoError } from '../errors.js';
+import { type RelayCode, relayCodeNamed, SottoError } from '../errors.js';
 
 /** The limit behind each reason that a relay gives, and the remedy. The Go client has the same table. */
 const advice = new Map<string, string>([
@@ -26,4 +26,9 @@ const advice = new Map<string, string>([
 export function refusal(code: RelayCode, reason: string): SottoError {
   const parts = [reason === code ? '' : reason, advice.get(reason || code)];
   return new SottoError(code, parts.filter(Boolean).join(': ') || code, true);
+}
+
+/** Returns the error for an answer that is not `ok`. */
+export function refusalIn({ code, msg }: Record<string, unknown>): SottoError {
+  return refusal(relayCodeNamed(String(code)) ?? 'internal', String(msg ?? code));
 }

@@ -1,12 +1,13 @@
 // REQUESTs and their answers (spec native.md, "Frame types"): the verbs of json.md.
 
 import { fromUTF8, utf8 } from '../util/bytes.js';
-import { malformed, relayCodeNamed, SottoError } from '../errors.js';
+import { malformed, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
 import { type Backoff, mayPass, Patience } from '../util/patience.js';
 import { tokenRule } from './credentials.js';
-import { refusal } from './refusal.js';
+import { refusalIn } from './refusal.js';
 import type { Session } from './session.js';
+import { UrgentRequest } from './urgent.js';
 import { newFrame, Type } from '../wire/frame.js';
 
 /** The fields of an answer. */
@@ -76,6 +77,13 @@ export class Requests {
     }
   }
 
+  /** Sends a request whose answer overtakes the session's unread frames. It rejects if the session ends first. */
+  askUrgently(session: Session, verb: string, fields: Answer): Promise<Answer> {
+    const request = new UrgentRequest({ t: verb, ...fields, req: ++this.last });
+    session.sendUrgent(request);
+    return request.answer;
+  }
+
   /** Sends a request that concerns only the current session, if there is one, and ignores the answer. */
   tell(verb: string, fields: Answer): void {
     if (this.session?.legacy === false) send(this.session, { t: verb, ...fields, req: ++this.last });
@@ -130,11 +138,11 @@ export class Requests {
       answer = undefined;
     }
     if (typeof answer !== 'object' || answer === null || Array.isArray(answer)) throw malformed('RESPONSE is not a JSON object');
-    const { req, ok, code, msg } = answer as Answer;
+    const { req, ok } = answer as Answer;
     if (req === undefined) return this.onNotice(answer as Answer);
     const request = typeof req === 'number' ? this.open.get(req) : undefined;
     if (ok === true) request?.settle(answer as Answer);
-    else request?.settle(undefined, refusal(relayCodeNamed(String(code)) ?? 'internal', String(msg ?? code)));
+    else request?.settle(undefined, refusalIn(answer as Answer));
   }
 
   /** Ends all that wait. */

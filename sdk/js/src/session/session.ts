@@ -8,6 +8,7 @@ import { Heartbeat } from './heartbeat.js';
 import { Intake } from '../subscription/intake.js';
 import { pauseIfBusy, resumeIfStarved } from '../util/pause.js';
 import { closeError, watchDial, SessionEnd, sessionEnd } from './sessionend.js';
+import type { UrgentRequest } from './urgent.js';
 import { Watchdog } from './watchdog.js';
 import { decodeFrame, encodeFrame, type Frame, headerSize, isLetter, maxPayload, newFrame, Type } from '../wire/frame.js';
 import { Operation, workFrame } from '../wire/work.js';
@@ -89,6 +90,7 @@ export class Session {
   private announced = 0; // bytes that INCOMING has announced, and that have not arrived
   private readonly intake = new Intake((fast) => this.options.onPace?.(fast));
   private reading = false;
+  private urgent: UrgentRequest | undefined; // it has no answer yet
   private last: SessionEnd | undefined; // what the latest frame said about the session
   private end: SessionEnd | undefined; // why it ends
   private closed: SessionEnd | undefined; // the socket is, and what that says
@@ -98,6 +100,7 @@ export class Session {
   private openedAt = 0;
   private waited = 0; // since when the next frame has waited at the relay, if WAITED has said so
   private hasRole: boolean | undefined; // of a standby session, once the relay has told it
+  private readonly finished = new AbortController();
   private readonly handshake: Handshake;
   private readonly stopTimers: () => void;
   private setReady!: () => void;
@@ -138,6 +141,11 @@ export class Session {
     this.#socket.addEventListener('close', ({ code, reason }) => this.finish(code, reason));
     options.signal.addEventListener('abort', () => this.close(), { once: true });
     if (options.signal.aborted) this.close();
+  }
+
+  /** Aborted when the socket has closed, which may be before `ended` resolves. */
+  get signal(): AbortSignal {
+    return this.finished.signal;
   }
 
   get getsTokens(): boolean {
@@ -184,6 +192,21 @@ export class Session {
     const plain = { flags: 0, id: new Uint8Array(16) };
     this.write({ ...f, ...(this.legacy ? plain : {}), sender: this.options.identity.public });
     if (f.type !== Type.ping && f.type !== Type.pong && f.type !== Type.ack) this.probe();
+  }
+
+  /** Sends a request for which `onFrame` may wait. The previous one must have its answer. */
+  sendUrgent(request: UrgentRequest): void {
+    this.urgent = request;
+    if (this.open) this.send(request.frame);
+    else this.abandonUrgent();
+  }
+
+  /** Drops the unread frames too, so that no letter overtakes the letter that has waited for the answer. */
+  private abandonUrgent(): void {
+    if (this.urgent === undefined) return;
+    this.unread.clear();
+    this.urgent.abandon();
+    this.urgent = undefined;
   }
 
   /** Makes the session end soon unless the relay shows a sign of life. */
@@ -237,6 +260,10 @@ export class Session {
     this.heartbeat?.beat();
     this.watchdog?.beat();
     if (this.end !== undefined || this.closed !== undefined) return;
+    if (typeof data !== 'string' && this.urgent?.take(data)) {
+      this.urgent = undefined;
+      return;
+    }
     this.unread.add(data);
     this.unreadBytes += data.length + messageCost;
     this.largest = Math.max(this.largest, data.length);
@@ -353,6 +380,8 @@ export class Session {
     this.closed ??= new SessionEnd(closeError(code, reason));
     this.stopTimers();
     clearTimeout(this.closing);
+    this.finished.abort();
+    this.abandonUrgent();
     this.settle();
   }
 
