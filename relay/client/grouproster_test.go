@@ -404,6 +404,34 @@ func TestRemovalSurvivesForkAtRestoredRelay(t *testing.T) {
 	})
 }
 
+func TestRemovalOutweighsAnEarlierAdditionWithALaterEpoch(t *testing.T) {
+	testenv.Medium(t)
+	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {
+		bob, dave := owner.inviteAdmin(t, 2), owner.invite(t, 4)
+		old := r.rosterEntries(owner.Group)
+		require.NoError(t, errors.Join(owner.Close(), dave.Close()))
+		for range 90 { // each takes the epoch a second further ahead of the time
+			require.NoError(t, bob.Remove(t.Context(), dave.key))
+		}
+		require.NoError(t, bob.Add(t.Context(), dave.key))
+		require.NoError(t, bob.Close())
+
+		r.restartWith(old)
+		owner.start()
+		require.NoError(t, owner.Remove(t.Context(), dave.key))
+		require.Less(t, owner.state().Epoch(), bob.state().Epoch())
+		bob.start()
+		requireTeam(t, owner, bob)
+
+		require.NoError(t, owner.Close())
+		require.NoError(t, bob.Add(t.Context(), dave.key))
+		require.NoError(t, bob.Share(t.Context()))
+		owner.start()
+		quiesce()
+		require.ElementsMatch(t, keysOf(bob, dave), owner.Members(), "an addition that follows the removal holds")
+	})
+}
+
 func TestRelayWithoutTheRoster(t *testing.T) {
 	testenv.Medium(t)
 	withRosters(t, func(t *testing.T, r *rig, owner *teammate) {

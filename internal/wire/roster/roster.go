@@ -22,8 +22,8 @@ const MaxMembers = 256
 // MaxEpochLead is how far ahead of the clock an admin may set a roster's epoch.
 const MaxEpochLead = 24 * time.Hour
 
-// ownerEpochLead is the same for the owner. It is larger, so that the owner can always exceed an admin's epoch.
-const ownerEpochLead = MaxEpochLead + time.Hour
+// OwnerEpochLead is the same for the owner. It is larger, so that the owner can always exceed an admin's epoch.
+const OwnerEpochLead = MaxEpochLead + time.Hour
 
 const version = 1
 
@@ -175,7 +175,7 @@ func (r *Roster) isWellFormed() bool {
 func (r *Roster) CheckEpoch(now time.Time) error {
 	lead := MaxEpochLead
 	if r.Signer == r.Admins.Owner {
-		lead = ownerEpochLead
+		lead = OwnerEpochLead
 	}
 	if int64(r.Epoch) > now.Add(lead).Unix() {
 		return ErrEpoch

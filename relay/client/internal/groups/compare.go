@@ -200,10 +200,12 @@ func (m *Machine) fetched(j *job, e Fetched) {
 		return
 	case r == nil:
 	case m.State.IsJoined() && !m.State.accepts(r):
+		m.keepRemovals(r, e.LogKeys)
 	case !j.fetch.Whole && e.Key == nil && m.State.IsJoined() && !m.State.keepsKey(r):
 		c.whole = true // only that can show which key belongs to the roster
 		return
 	default:
+		m.keepRemovals(r, e.LogKeys)
 		m.takeRoster(e)
 	}
 	if wasOvertaken && m.State.IsJoined() && idOf(r) != idOf(m.State.Roster) {

@@ -46,6 +46,19 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// rareSeeds lead to cases that the usual number of simulations does not reach.
+var rareSeeds = []uint64{
+	385262904, // an outdated owner removes a member that has joined again in an epoch ahead of the time
+}
+
+func TestRareSimulations(t *testing.T) {
+	for _, seed := range rareSeeds {
+		if problem := simulate(seed, nil); problem != "" {
+			t.Errorf("%s (repeat with TestSimulation, TEST_SEED=%d and -simulations 1)", problem, seed)
+		}
+	}
+}
+
 // simulate runs one simulation, and returns the first violation of a rule, if any.
 func simulate(seed uint64, trace *trace) (problem string) {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), now: 1_800_000_000 * second, blocks: make(map[[16]byte]*block), trace: trace, verbose: *simulations == 1}

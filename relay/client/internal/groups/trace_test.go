@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,8 +39,12 @@ func TestTraces(t *testing.T) {
 	require.NoError(t, err)
 	out := bufio.NewWriter(f)
 	firstSeed := testenv.Seed(t)
+	seeds := slices.Clone(rareSeeds)
 	for i := range min(simulationCount(), 200) {
-		problem := simulate(firstSeed+uint64(i), &trace{out: out, defined: make(map[[16]byte]bool)})
+		seeds = append(seeds, firstSeed+uint64(i))
+	}
+	for _, seed := range seeds {
+		problem := simulate(seed, &trace{out: out, defined: make(map[[16]byte]bool)})
 		require.Empty(t, problem)
 	}
 	require.NoError(t, out.Flush())

@@ -8,6 +8,7 @@ import type { SottoError } from '../../errors.js';
 import { type Core, isLetter, type Job } from './core.js';
 import { groupError, noLogsError } from './errors.js';
 import type { Fetch, Fetched, Listed } from './events.js';
+import { keepRemovals } from './fork.js';
 import { join } from './invitation.js';
 import { isRefusing, repeatLeaving } from './leave.js';
 import { departures, merge } from './ledger.js';
@@ -99,7 +100,10 @@ export function fetched(m: Core, j: Job, e: Fetched): void {
       c.whole = true; // only that can show which key belongs to the roster
       return;
     }
+    keepRemovals(m, r, e.logKeys);
     takeRoster(m, e);
+  } else if (r !== undefined) {
+    keepRemovals(m, r, e.logKeys);
   }
   const isSame = isSameRoster(r, m.state?.roster);
   if (wasOvertaken && isJoined(m.state) && !isSame) {

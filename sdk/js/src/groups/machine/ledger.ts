@@ -51,7 +51,7 @@ export function since(key: Key, r: SignedRoster): number {
 }
 
 /** Reports whether a roster shows a removal. */
-const bearsOut = (r: SignedRoster, removal: Removal): boolean => r.epoch >= removal.epoch && !isOn(r, removal.key);
+export const bearsOut = (r: SignedRoster, removal: Removal): boolean => r.epoch >= removal.epoch && !isOn(r, removal.key);
 
 /** Reports whether the successor of r must get past w in order or in epoch. */
 export const outranks = (w: SignedRoster, r: SignedRoster): boolean => w.epoch > r.epoch || order(w, r) > 0;
