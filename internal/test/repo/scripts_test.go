@@ -97,7 +97,7 @@ sotto send "$worker" worker.py
 for job in 5 poison 6 5; do sotto send "$worker" -m $job; done
 } >/dev/null
 for run in 1 2 3 4; do
-	bare HOME="$HOME" OWNER="$OWNER" SOTTO_RELAY="$SOTTO_RELAY" SOTTO_IDLE=100ms sh -c ` + shellWord(command) + ` 2>/dev/null || echo failed
+	bare HOME="$HOME" OWNER="$OWNER" SOTTO_RELAY="$SOTTO_RELAY" SOTTO_IDLE=100ms sh -c ` + shellWord(command) + ` || echo failed
 done
 sotto recv --identity worker.key --json --unsealed --idle 100ms | jq -r '"left: " + .protection + " " + .text'
 sotto recv --json --idle 100ms | jq -r --arg worker "$worker" 'select(.from == $worker) | .text'

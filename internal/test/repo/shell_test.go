@@ -146,6 +146,8 @@ func (w *walkthrough) run(t *testing.T, programDir string) string {
 	require.NoError(t, err)
 	defer stderr.Close()
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = stdout, stderr, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGQUIT) } // each sotto prints where it waits
+	cmd.WaitDelay = time.Second
 	require.NoError(t, cmd.Start())
 	failure := cmd.Wait()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the relays, if there are any
