@@ -96,8 +96,8 @@ func Clear() SendOption {
 	return func(o *sendOptions) { o.frameType = frame.TypeData }
 }
 
-// Ephemeral tells the relay never to store the message. If the recipient is offline, or is still reading the letters that were
-// waiting when it logged in, the message is refused with frame.CodeNotHere. An ephemeral message may overtake stored letters.
+// Ephemeral tells the relay never to store the message. If the recipient is offline, the message is refused with
+// frame.CodeNotHere. An ephemeral message may overtake stored letters.
 func Ephemeral() SendOption { return func(o *sendOptions) { o.ephemeral = true } }
 
 // Quiet tells the relay not to send a push notification for the message. The mark is part of its ID.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"iter"
 	"math"
 	"strings"
 	"sync"
@@ -454,5 +455,24 @@ func TestEphemeralLetterReachesARecipientWhoseOtherMailIsBeingStored(t *testing.
 		time.Sleep(time.Millisecond)
 		send(t, a, bob, "typing", Ephemeral())
 		require.ElementsMatch(t, []string{"typing", "stored"}, []string{next(t, b).Text(), next(t, b).Text()})
+	})
+}
+
+// A slowReader takes ten seconds to begin reading an inbox.
+type slowReader struct{ inbox.Store }
+
+func (s slowReader) Entries(ctx context.Context, to relay.Address, from uint64) iter.Seq2[*inbox.Entry, error] {
+	time.Sleep(10 * time.Second)
+	return s.Store.Entries(ctx, to, from)
+}
+
+func TestEphemeralLetterReachesARecipientThatHasJustLoggedIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, bob := newRig(t), testenv.NumberedIdentity(2)
+		r.store = slowReader{r.store}
+		a := r.start().client(testenv.NumberedIdentity(1), nil)
+		b := r.client(bob, nil)
+		send(t, a, bob, "typing", Ephemeral())
+		require.Equal(t, "typing", next(t, b).Text())
 	})
 }

@@ -133,8 +133,11 @@ func TestEphemeralLettersAndFilesAreRefused(t *testing.T) {
 		w.worker(succeed)
 		for range 2 { // at each node
 			p := w.producer()
-			assert.Error(w, w.await(p, "now", client.Ephemeral()))
-			err := p.SendFile(w.Context(), w.pool.Public(), client.FileSource{Name: "report.txt", Content: strings.NewReader("text"), Size: 4})
+			_, err := p.Send(w.Context(), w.pool.Public(), client.Text("now"), client.Ephemeral())
+			var refused *client.RefusedError
+			require.ErrorAs(w, err, &refused)
+			assert.Equal(w, frame.CodeNotHere, refused.Code)
+			err = p.SendFile(w.Context(), w.pool.Public(), client.FileSource{Name: "report.txt", Content: strings.NewReader("text"), Size: 4})
 			assert.ErrorIs(w, err, client.ErrFileRefused)
 		}
 		assert.Empty(w, w.ran())

@@ -4,6 +4,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/relay/internal/membership"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -52,13 +53,17 @@ func (l *Live) outcome(code msg.Code) msg.Outcome {
 // send routes an ephemeral message. If the consumer's node finds no room for it, the sender gets a
 // NoticeDropped.
 func (l *Live) send(w membership.Waiter, m *msg.Message, f *sendq.Flusher) msg.Outcome {
-	all, err := l.locations.find(m.To, func(all logins) bool { return all.consumer() != nil })
+	isHere := func(all logins) bool {
+		consumer := all.consumer()
+		return consumer != nil && consumer.standby != standby.Working // a worker takes only stored letters
+	}
+	all, err := l.locations.find(m.To, isHere)
 	if err != nil {
 		return l.outcome(msg.CodeGoingAway)
 	}
 	l.copy(m, all, f)
 	switch consumer := all.consumer(); {
-	case consumer == nil:
+	case !isHere(all):
 		return l.outcome(msg.CodeNotHere)
 	case consumer.node == l.self:
 		return l.outcome(l.Router.Offer(m, f))

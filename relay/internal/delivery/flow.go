@@ -22,7 +22,6 @@ type flow struct {
 	rescan     bool   // the inbox must be read from its start again
 	leftovers  bool   // see leftovers.go
 	unread     bool   // an entry may have been stored since the inbox was last read; see Router.Wake
-	caughtUp   bool   // the consuming session has caught up with its backlog at least once
 	cursor     uint64 // where the next reader of a shared inbox continues
 	generation uint64 // increases whenever the consuming session changes
 	inFlight   int    // puts and forwarded messages that have not ended
@@ -41,7 +40,7 @@ func (f *flow) divert() {
 // starts with a backlog.
 func (f *flow) newGeneration(hasInbox bool) {
 	f.generation++
-	f.cursor, f.caughtUp = 0, false
+	f.cursor = 0
 	if hasInbox {
 		f.phase = backlog
 	}
@@ -66,6 +65,6 @@ func (f *flow) catchUp(next uint64) bool {
 	if f.inFlight > 0 || f.unread || f.lastSeq >= next {
 		return false
 	}
-	f.phase, f.caughtUp = live, true
+	f.phase = live
 	return true
 }

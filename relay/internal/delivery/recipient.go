@@ -56,10 +56,10 @@ func (rc *recipient) sessions() (consumer *Session, others []*Session) {
 func (rc *recipient) isLive() bool { return rc.consumer != nil && rc.flow.phase == live }
 
 // takesNow reports whether e may go straight to a session. An ephemeral message cannot wait in the inbox, and other
-// senders' letters may keep the inbox from ever being empty. It therefore overtakes stored letters, once the session
-// has read the backlog that it found at its login. The caller holds mu.
+// senders' letters may keep the inbox from ever being empty. It therefore overtakes stored letters. A worker takes only
+// stored letters. The caller holds mu.
 func (rc *recipient) takesNow(e *envelope) bool {
-	return rc.isLive() || e.Ephemeral && rc.consumer != nil && rc.flow.caughtUp
+	return rc.isLive() || e.Ephemeral && rc.consumer != nil && !rc.consumer.isWorker()
 }
 
 // An offerResult says whether the consuming session took a message, or why not.
