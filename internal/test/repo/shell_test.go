@@ -130,7 +130,8 @@ func (w *walkthrough) run(t *testing.T, programDir string) string {
 		}
 		return ports[example]
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	// A script starts dozens of processes, and is many times slower while other tests are being compiled.
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", examplePort.ReplaceAllStringFunc(shellFunctions+w.script, freePort))
 	cmd.Dir = t.TempDir()
