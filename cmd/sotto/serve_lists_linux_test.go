@@ -3,12 +3,14 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
+	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/race"
 )
 
@@ -37,23 +40,40 @@ func relayWithMemory(t *testing.T, limit string, args ...string) (*exec.Cmd, str
 	relay := process(t, dir, []string{"GOMEMLIMIT=" + limit}, args...)
 	relay.Stderr = log
 	require.NoError(t, relay.Start())
-	t.Cleanup(func() { _ = relay.Wait() })
+	t.Cleanup(func() {
+		_ = relay.Wait()
+		if t.Failed() {
+			t.Logf("the relay's log:\n%s", log)
+		}
+	})
 	return relay, awaitReady(t, ready).Listeners[0].URL, log
 }
 
-// It is not parallel, because reading the list takes seconds of processor time.
-func TestLongListTakesLittleMemory(t *testing.T) {
+// peakMemoryWith returns the bytes that a relay has needed to start with the given contacts.
+func peakMemoryWith(t *testing.T, contacts []byte) int {
 	list := filepath.Join(t.TempDir(), "contacts")
-	require.NoError(t, os.WriteFile(list, longList(1_600_000), 0o600))
+	require.NoError(t, os.WriteFile(list, contacts, 0o600))
 	relay, _, _ := relayWithMemory(t, "512MiB", "--contacts", list)
 
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", relay.Process.Pid))
 	require.NoError(t, err)
 	peakKiB, err := strconv.Atoi(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindStringSubmatch(string(status))[1])
 	require.NoError(t, err)
-	if !race.Enabled { // the detector's own memory counts too
-		assert.Less(t, peakKiB, 256<<10)
+	return peakKiB << 10
+}
+
+// It is not parallel, because reading the list at full size takes seconds of processor time.
+func TestLongListTakesLittleMemory(t *testing.T) {
+	if race.Enabled {
+		t.Skip("the race detector's own memory would count too")
 	}
+	keys, comment, most := 1_600_000, "", 196<<20
+	if testenv.Quick() { // comments make the file large, but take little time to read
+		keys, comment, most = 50_000, " # "+strings.Repeat("x", 1200), 60<<20
+	}
+	contacts := bytes.ReplaceAll(longList(keys), []byte("\n"), []byte(comment+"\n"))
+
+	assert.Less(t, peakMemoryWith(t, contacts)-peakMemoryWith(t, longList(1)), most)
 }
 
 func TestListThatCannotFitIsRefused(t *testing.T) {
