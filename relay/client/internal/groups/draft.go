@@ -49,11 +49,11 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 	}
 	d.Draft.Members = membersAfter(s, c, d.Draft.Epoch)
 
-	lead := int64(roster.MaxEpochLead / time.Second)
+	lead := roster.MaxEpochLead
 	if self == s.Owner && c.isAutomatic { // an admin can cause these, and must not use up what its removal needs
-		lead += 30 * minute / second
+		lead += 30 * time.Minute
 	} else if self == s.Owner {
-		lead += hour / second
+		lead = roster.OwnerEpochLead
 	}
 	switch {
 	case d.Draft.Epoch == 0:
@@ -61,7 +61,7 @@ func draft(s *State, self crypto.PublicKey, id crypto.GroupID, c change, env Env
 	case !c.hosted:
 	case len(d.Draft.Members) > roster.MaxMembers:
 		return Sign{}, ErrTooLarge
-	case env.RelayNow > 0 && int64(d.Draft.Epoch) > env.RelayNow/second+lead:
+	case env.RelayNow > 0 && int64(d.Draft.Epoch) > (env.RelayNow+lead.Milliseconds())/second:
 		return Sign{}, &EpochError{d.Draft.Epoch}
 	default:
 		d.Draft.Relay = env.Relay

@@ -22,7 +22,7 @@ var mutants = []struct{ name, file, old, new string }{
 	{"1 a member writes under an epoch before the removal", "state.go", "if s.floor() > s.Roster.Epoch && (", "if false && ("},
 	{"1 admins ignore evidence", "letters.go", "case l.Kind == Evidence && l.Roster.Has(l.Peer):", "case false:"},
 	{"2 the owner does not overrule", "change.go", "overrules := j.call.attempts >= patientAttempts &&", "overrules := false &&"},
-	{"2 the owner has no higher limit for epochs", "draft.go", "lead += hour / second", "lead += 0"},
+	{"2 the owner has no higher limit for epochs", "draft.go", "lead = roster.OwnerEpochLead", "lead += 0"},
 	{"2 the owner waits for a key that an admin withholds", "keywait.go", "return m.sync.withheld &&", "return false &&"},
 	{"2 overtaken additions are not repeated", "draft.go", "if s.IsAdmin(a.By) && len", "if false && len"},
 	{"3 publications do not wait", "machine.go", "(!m.sync.checked ||", "(false ||"},
