@@ -77,8 +77,9 @@ type Claim struct {
 
 	// Confirm, if not nil, is called once the messages that were in the inbox at the time of
 	// the claim have been queued for the peer, with their number. It is not called if the
-	// session ends first. Its replies directly follow those messages. It may run on any
-	// goroutine and under locks, so it must call nothing but [Port.Reply].
+	// session ends first. Its replies follow those messages, and precede all later ones that
+	// are not ephemeral. It may run on any goroutine and under locks, so it must call nothing
+	// but [Port.Reply].
 	Confirm func(queued int)
 
 	// Unproven has the effect of [Port.Unproven] with no credit. Confirm is then called

@@ -155,8 +155,8 @@ export class RecordTable {
   }
 
   /**
-   * Returns the relay's data of a record, which is empty after any failure. Unlike `read`, it may be awaited while a frame of
-   * the session is being handled, by one caller at a time. The device's copy follows later.
+   * Returns the relay's data of a record, which is empty if the record is missing or does not open. Unlike `read`, it may be
+   * awaited while a frame of the session is being handled, by one caller at a time. The device's copy follows later.
    */
   async peek(name: string, session: Session): Promise<Bytes> {
     this.use();
