@@ -15,6 +15,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/cli"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/relaytest"
 )
 
 // inviteAndWait starts group invite --wait, and returns once that has printed its link.
@@ -153,6 +154,29 @@ func TestInviteWaitsWhileAMemberLeaves(t *testing.T) {
 		invite.exits(0)
 		assert.Zero(t, recv.end())
 	})
+}
+
+func TestInviteWaitsForAnAdditionOnASlowLink(t *testing.T) {
+	for _, adder := range []string{"itself", "other device"} {
+		t.Run(adder, func(t *testing.T) {
+			simulateTeam(t, func(t *testing.T, ann, bob *user) {
+				slowUser := ann
+				if adder == "other device" {
+					slowUser = ann.otherDevice()
+					slowUser.succeeds("group", "list")
+					slowUser.start("", "recv", "--follow")
+					time.Sleep(time.Second)
+				}
+				invite, link := ann.inviteAndWait()
+				slow := relaytest.Faults{Bandwidth: 2000, Delay: 2 * time.Second}
+				slowUser.net.Set(slow, slow)
+
+				join := bob.start("", "group", "join", link, "--wait")
+				assert.Equal(t, fmt.Sprintf("%s\n%.8s: admitted\n", link, bob.address), invite.exits(0).out)
+				join.exits(0)
+			})
+		})
+	}
 }
 
 func TestInviteDoesNotFollowAMove(t *testing.T) {

@@ -18,8 +18,8 @@ const (
 	// linkPoll is the pause between two looks at a link. The client does not report what other processes do to it.
 	linkPoll = 2 * time.Second
 
-	// closingWait is how long a link must look closed before that counts. A use is taken before its key is added, and
-	// after a member has left, the link seems to have ended until the news of that departure arrives.
+	// closingWait is how long a link must look closed before that counts. After a member has left, the link seems to
+	// have ended until the news of that departure arrives.
 	closingWait = 3 * linkPoll
 )
 
@@ -74,7 +74,7 @@ func (w *linkWatcher) prepareAccount(a *account.Account) {
 
 // wait reports newcomers until the link admits no more.
 func (w *linkWatcher) wait(ctx context.Context) error {
-	lastOpen := time.Now() // or when that could not be told
+	var closedAt time.Time // the first of the looks in a row that found the link closed
 	hasWarned := false
 	for {
 		_, changed := w.group.Epoch()
@@ -94,15 +94,21 @@ func (w *linkWatcher) wait(ctx context.Context) error {
 			hasWarned = true
 		}
 		if err != nil || !isOnline || w.status.Err == nil {
-			lastOpen = time.Now()
+			closedAt = time.Time{}
+		} else if closedAt.IsZero() {
+			closedAt = time.Now()
 		}
 		missing, err := w.report(requests)
 		if err != nil {
 			return err
 		}
 		isUsedUp := w.status.Used > 0 && w.status.Used >= w.status.Uses
-		isClosed := time.Since(lastOpen) > closingWait
-		hasExpired := time.Since(w.link.Load().Expires) > closingWait
+		patience := closingWait
+		if isUsedUp { // a use is taken several round trips before its key is added
+			patience = max(closingWait, w.Timeout)
+		}
+		isClosed := !closedAt.IsZero() && time.Since(closedAt) > patience
+		hasExpired := time.Since(w.link.Load().Expires) > patience
 		switch {
 		case isUsedUp && missing == 0:
 			return nil
