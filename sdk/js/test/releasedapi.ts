@@ -2,24 +2,24 @@
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { scratch } from './relay.js';
 import { root } from './vectors.js';
 
 /** The types that programs only pass to the SDK, besides those whose names end in Options. They may come to allow more. */
 const inputs = new Set([
-  'AcceptFile', 'Allow', 'Confirm', 'ExtraHeaders', 'FileContent', 'Handler', 'Outgoing', 'PushLog', 'PushNotification',
-  'RecordChange', 'Token',
+  'AcceptFile', 'Allow', 'Confirm', 'ExtraHeaders', 'FileContent', 'Handler', 'Outgoing', 'OutgoingHeaders', 'PushLog',
+  'PushNotification', 'RecordChange', 'ServiceBody', 'ServiceHandler', 'Token',
   'ErrorDetail', // programs get it, but its documentation says that later versions may add values
 ]);
 
 /** The types that programs only get, besides those whose names end in Events. They may gain members. */
 const outputs = new Set([
-  'Admission', 'CallContext', 'ChatPage', 'ClockSkew', 'Deletion', 'DeviceLogEntry', 'Entry', 'GroupTopics', 'Invitation',
-  'JoinedRoom', 'JoinRequest', 'Lifetimes', 'Link', 'LinkStatus', 'Offer', 'Page', 'Pending', 'PendingJoin', 'Presence',
-  'PushEntry', 'PushHint', 'PushMessage', 'PushState', 'Question', 'Refusal', 'StoredFile', 'Unreadable', 'Update', 'Warning',
-  'Watch', 'WorkerConnection',
+  'Admission', 'CallContext', 'ChatPage', 'ClockSkew', 'DeadLetter', 'Deletion', 'DeviceLogEntry', 'Entry', 'GroupTopics',
+  'Invitation', 'JoinedRoom', 'JoinRequest', 'Lifetimes', 'Link', 'LinkStatus', 'Offer', 'Page', 'Pending', 'PendingJoin',
+  'Presence', 'PushEntry', 'PushHint', 'PushMessage', 'PushState', 'Question', 'Refusal', 'StoredFile', 'Unreadable', 'Update',
+  'Warning', 'Watch', 'WorkerConnection',
 ]);
 
 interface Declaration {
@@ -74,15 +74,18 @@ function find(file: string, name: string): Declaration | undefined {
   return { file, name, kind: overloads[0]![2]!, text };
 }
 
-function releasedName({ name, kind }: Declaration): string {
-  const prefix = kind === 'function' || kind === 'const' ? 'released' : 'Released';
-  return prefix + name[0]!.toUpperCase() + name.slice(1);
+const isValue = ({ kind }: Declaration) => kind === 'function' || kind === 'const';
+const capitalized = (name: string) => name[0]!.toUpperCase() + name.slice(1);
+
+function releasedName(declaration: Declaration): string {
+  const prefix = isValue(declaration) ? 'released' : 'Released';
+  return prefix + capitalized(declaration.name);
 }
 
 function checksOf(declaration: Declaration, isTypeOnly: boolean): string[] {
   const { name, kind, text } = declaration;
   const old = releasedName(declaration);
-  if (kind === 'function' || kind === 'const') return [`Misfits<typeof ${name}, typeof ${old}>`];
+  if (isValue(declaration)) return [`Misfits<typeof ${name}, typeof ${old}>`];
   const checks: string[] = [];
   if (!inputs.has(name) && !name.endsWith('Options')) checks.push(`Misfits<${name}, ${old}>`);
   if (!outputs.has(name) && !name.endsWith('Events') && kind !== 'class') checks.push(`Misfits<${old}, ${name}>`);
@@ -125,16 +128,24 @@ export function describeAPI(commit: string): string {
     const path = join('../../src', entry, 'index.js');
     const names: string[] = [];
     for (const { name, isTypeOnly } of importsOf(join(dir, types))) {
-      if (exported.some((other) => other.name === name)) {
-        checks.push(`  None<Qualified<'${name}', Misfits<${name}, import('${path}').${name}>>>,`);
+      let declaration = find(join(dir, types), name)!;
+      const namesake = exported.find((other) => other.name === name);
+      if (namesake?.file === declaration.file) {
+        const operator = isValue(declaration) ? 'typeof ' : '';
+        checks.push(`  None<Qualified<'${name}', Misfits<${operator}${name}, ${operator}import('${path}').${name}>>>,`);
         continue;
       }
-      const declaration = find(join(dir, types), name)!;
+      if (namesake === undefined) {
+        names.push(name);
+      } else {
+        // Another entry point exports something else under this name, so the Handler of ./service becomes ServiceHandler.
+        declaration = rename(declaration, capitalized(basename(entry)) + name);
+        names.push(`${name} as ${declaration.name}`);
+      }
       exported.push(declaration);
-      names.push(name);
       const misfits = checksOf(declaration, isTypeOnly);
       if (declaration.kind === 'class' && !isTypeOnly) misfits.push(`Misfits<'${name}', keyof typeof import('${path}')>`);
-      checks.push(`  None<Qualified<'${name}', ${misfits.join(' | ')}>>,`);
+      checks.push(`  None<Qualified<'${declaration.name}', ${misfits.join(' | ')}>>,`);
     }
     imports.push(`import type { ${names.join(', ')} } from '${path}';`);
   }

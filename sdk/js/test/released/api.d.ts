@@ -1,4 +1,4 @@
-// The declarations that commit 0536fc56 exported, without private members. releasedapi.test.ts compiles
+// The declarations that commit 68a70bdd exported, without private members. releasedapi.test.ts compiles
 // this file, to find where the API no longer fits them. Do not adapt them to a change; list it in tools/breaks.txt.
 // Methods are written as properties, since TypeScript would otherwise accept a narrowed parameter.
 
@@ -13,7 +13,8 @@ import type { Client, ClientEvents, ClientOptions, Lifetimes, fingerprint, Ident
     Status, Presence, Watch, Gap, GroupOption, JoinedRoom, Publication, Room, RoomEvents, Outgoing, Receipt, SendOptions, Server,
     WebSocketClass, WebSocketLike, IndexedDBStorage, MemoryStorage, Storage, WebStorage, Persistence, persistence,
     requestPersistence, checkPlatform, loadIdentity, loadOrCreateIdentity, replaceIdentity, saveIdentity, formatRecoveryKey,
-    parseRecoveryKey, ClockSkew, Unreadable, ExtraHeaders, Token, ShutdownError, Warning } from '../../src/index.js';
+    parseRecoveryKey, ClockSkew, Unreadable, ExtraHeaders, Token, ShutdownError, DeadLetter, deadLetters, deleteDead, revive,
+    Warning } from '../../src/index.js';
 import type { CallContext, Handler, CallError, CallOutcome, Channel, CallOptions, Channels, ChannelsOptions, Allow, allow,
     allowAll, Listener } from '../../src/channel/index.js';
 import type { Chat, ChatOptions, openChat, Deletion, chatLog, parseItem, ChatFile, encodeMessage, Message, messagesOf, ChatPage,
@@ -33,6 +34,8 @@ import type { Code, parseCode, Contact, exchangeContacts, devicePurpose, Offer, 
 import type { PushEntry, PushHint, PushMessage, disablePush, enablePush, notify, onNotificationClick, PushState, pushState,
     resumePush, silenceOthers, updatePush, PushLog, PushOptions, admitNewcomers, Admission, ConnectOptions, connectWhenNeeded,
     handlePush, HandlePushOptions, PushNotification, WorkerConnection } from '../../src/push/index.js';
+import type { maxAnswer, Headers, OutgoingHeaders, parse, Payload, Request, ServiceBody, Handler as ServiceHandler,
+    RequestOptions, Service, ServiceOptions, SubmitOptions } from '../../src/service/index.js';
 import type { ProviderEvents, ProviderOptions, SottoProvider } from '../../src/yjs/index.js';
 
 /** The names of the members in which A does not fit B, or '' if it does not fit for another reason. */
@@ -160,6 +163,10 @@ export type Checks = [
   None<Qualified<'ShutdownError', Misfits<ShutdownError, ReleasedShutdownError> |
     Exclude<keyof ReleasedShutdownError, keyof ShutdownError> |
     Misfits<'ShutdownError', keyof typeof import('../../src/index.js')>>>,
+  None<Qualified<'DeadLetter', Misfits<DeadLetter, ReleasedDeadLetter> | Exclude<keyof ReleasedDeadLetter, keyof DeadLetter>>>,
+  None<Qualified<'deadLetters', Misfits<typeof deadLetters, typeof releasedDeadLetters>>>,
+  None<Qualified<'deleteDead', Misfits<typeof deleteDead, typeof releasedDeleteDead>>>,
+  None<Qualified<'revive', Misfits<typeof revive, typeof releasedRevive>>>,
   None<Qualified<'Warning', Misfits<Warning, ReleasedWarning> | Exclude<keyof ReleasedWarning, keyof Warning>>>,
   None<Qualified<'CallContext', Misfits<CallContext, ReleasedCallContext> |
     Exclude<keyof ReleasedCallContext, keyof CallContext>>>,
@@ -331,6 +338,27 @@ export type Checks = [
     Exclude<keyof ReleasedPushNotification, keyof PushNotification>>>,
   None<Qualified<'WorkerConnection', Misfits<WorkerConnection, ReleasedWorkerConnection> |
     Exclude<keyof ReleasedWorkerConnection, keyof WorkerConnection>>>,
+  None<Qualified<'CallError', Misfits<CallError, import('../../src/service/index.js').CallError>>>,
+  None<Qualified<'CallOutcome', Misfits<CallOutcome, import('../../src/service/index.js').CallOutcome>>>,
+  None<Qualified<'allow', Misfits<typeof allow, typeof import('../../src/service/index.js').allow>>>,
+  None<Qualified<'allowAll', Misfits<typeof allowAll, typeof import('../../src/service/index.js').allowAll>>>,
+  None<Qualified<'maxAnswer', Misfits<typeof maxAnswer, typeof releasedMaxAnswer>>>,
+  None<Qualified<'Headers', Misfits<Headers, ReleasedHeaders> | Misfits<ReleasedHeaders, Headers>>>,
+  None<Qualified<'OutgoingHeaders', Misfits<ReleasedOutgoingHeaders, OutgoingHeaders>>>,
+  None<Qualified<'parse', Misfits<typeof parse, typeof releasedParse>>>,
+  None<Qualified<'Payload', Misfits<Payload, ReleasedPayload> | Exclude<keyof ReleasedPayload, keyof Payload>>>,
+  None<Qualified<'Request', Misfits<Request, ReleasedRequest> | Exclude<keyof ReleasedRequest, keyof Request>>>,
+  None<Qualified<'ServiceBody', Misfits<ReleasedServiceBody, ServiceBody>>>,
+  None<Qualified<'ServiceHandler', Misfits<ReleasedServiceHandler, ServiceHandler>>>,
+  None<Qualified<'RequestOptions', Misfits<ReleasedRequestOptions, RequestOptions> |
+    Exclude<keyof ReleasedRequestOptions, keyof RequestOptions>>>,
+  None<Qualified<'Service', Misfits<Service, ReleasedService> | Exclude<keyof ReleasedService, keyof Service> |
+    Misfits<typeof Service, ConstructorOf<typeof ReleasedService>> |
+    Misfits<'Service', keyof typeof import('../../src/service/index.js')>>>,
+  None<Qualified<'ServiceOptions', Misfits<ReleasedServiceOptions, ServiceOptions> |
+    Exclude<keyof ReleasedServiceOptions, keyof ServiceOptions>>>,
+  None<Qualified<'SubmitOptions', Misfits<ReleasedSubmitOptions, SubmitOptions> |
+    Exclude<keyof ReleasedSubmitOptions, keyof SubmitOptions>>>,
   None<Qualified<'ProviderEvents', Misfits<ProviderEvents, ReleasedProviderEvents> |
     Exclude<keyof ReleasedProviderEvents, keyof ProviderEvents>>>,
   None<Qualified<'ProviderOptions', Misfits<ReleasedProviderOptions, ProviderOptions> |
@@ -348,12 +376,13 @@ declare class ReleasedClient extends Emitter<ClientEvents> {
   get key(): Key;
   get connected(): boolean;
   get secondary(): boolean;
+  get unreadableCount(): number;
   claimPrimary: () => Promise<void>;
   connect: (signal?: AbortSignal) => Promise<void>;
   disconnect: () => void;
   flush: (signal?: AbortSignal) => Promise<void>;
   shutdown: (signal?: AbortSignal) => Promise<void>;
-  close: () => Promise<void>;
+  close: () => Promise<number>;
   on: <K extends keyof ClientEvents>(name: K, f: (value: ClientEvents[K]) => unknown) => Off;
   send: (to: Key, body: Body, options?: SendOptions) => Promise<Receipt>;
   sendBatch: (messages: Outgoing[], signal?: AbortSignal) => Promise<Receipt[]>;
@@ -430,14 +459,20 @@ interface ReleasedClientOptions {
   secondary?: boolean;
   standby?: boolean;
   sharedIdentity?: boolean;
+  pool?: boolean;
+  concurrency?: number;
+  maxAttempts?: number;
   visible?: boolean;
   lateReceipts?: boolean;
   fetchesFiles?: boolean;
+  acceptUnsealed?: boolean;
   sealedOnly?: boolean;
+  discardUnreadable?: boolean;
   mayRepeat?: number;
   WebSocket?: WebSocketClass;
   allowLegacy?: boolean;
   token?: Token;
+  shareToken?: boolean;
   headers?: ExtraHeaders;
   x25519?(contact: Key): Bytes | undefined;
   acceptFile?: AcceptFile;
@@ -502,11 +537,12 @@ declare class ReleasedSottoError extends Error {
   readonly byRelay: boolean;
   readonly name = "SottoError";
   readonly detail?: ErrorDetail;
+  readonly outcome?: 'unknown' | 'not-delivered' | 'remote-error';
   constructor(code: RelayCode | OwnCode, message: string, byRelay?: boolean, detail?: ErrorDetail);
 }
 type ReleasedErrorDetail = 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant' |
     'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting' |
-    'unreachable';
+    'unreachable' | 'relay-too-old' | 'legacy-recipient';
 type ReleasedOff = () => void;
 type ReleasedAcceptFile = (o: FileOffer) => Decision | Promise<Decision>;
 interface ReleasedFileOffer {
@@ -753,6 +789,18 @@ declare class ReleasedShutdownError extends SottoError {
   readonly stored: number;
   readonly dropped: number;
 }
+interface ReleasedDeadLetter {
+  from: Key;
+  id: string;
+  time: Date;
+  cause: 'attempts' | 'unreadable' | 'not-sealed' | 'too-large';
+  size: number;
+  seq: number;
+  letter?: Letter;
+}
+declare function releasedDeadLetters(client: Client, signal?: AbortSignal): AsyncGenerator<DeadLetter, void>;
+declare function releasedDeleteDead(client: Client, dead: DeadLetter, signal?: AbortSignal): Promise<void>;
+declare function releasedRevive(client: Client, dead: DeadLetter, signal?: AbortSignal): Promise<void>;
 interface ReleasedWarning {
   kind: 'offline' | 'online' | 'dropped';
   message: string;
@@ -823,7 +871,7 @@ declare class ReleasedChat {
   queue: (text: string, file?: ChatFile) => Promise<Pending>;
   delete: (message: Pick<Message, 'id' | 'from' | 'file'> | Message, signal?: AbortSignal) => Promise<boolean>;
   deleteByID: (ids: string | string[], signal?: AbortSignal) => Promise<Deletion[]>;
-  erase: (signal?: AbortSignal) => Promise<void>;
+  erase: (signal?: AbortSignal) => Promise<Deletion['kept']>;
 }
 interface ReleasedChatOptions {
   name?: string;
@@ -1255,7 +1303,7 @@ interface ReleasedPushOptions {
 declare function releasedAdmitNewcomers(): Admission;
 interface ReleasedAdmission {
 }
-interface ReleasedConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'WebSocket'> {
+interface ReleasedConnectOptions extends Pick<ClientOptions, 'relay' | 'token' | 'shareToken' | 'WebSocket'> {
   url: ClientOptions['url'] | (() => Promise<ClientOptions['url']>);
   logs?(group: string): string[] | Promise<string[]>;
   acceptGroup?(owner: Key, id: string, inviter: Key, subscribed: string[]): boolean | Promise<boolean>;
@@ -1268,6 +1316,7 @@ declare function releasedHandlePush(options: HandlePushOptions): void;
 interface ReleasedHandlePushOptions {
   storage: Storage;
   identityName?: string;
+  acceptUnsealed?: boolean;
   sealedOnly?: boolean;
   show: (message: PushMessage) => Shown | Promise<Shown>;
   fallback?(hint: PushHint): Shown | Promise<Shown>;
@@ -1280,12 +1329,52 @@ interface ReleasedPushNotification extends Omit<NotificationOptions, 'data'> {
 interface ReleasedWorkerConnection {
   readonly keyTime: number;
 }
+declare const releasedMaxAnswer = 1048546;
+type ReleasedHeaders = Record<string, string>;
+type ReleasedOutgoingHeaders = Partial<Headers>;
+declare function releasedParse(letter: Letter | undefined): Request | undefined;
+declare class ReleasedPayload {
+  readonly bytes: Bytes;
+  constructor(bytes: Bytes);
+  get text(): string;
+  json: () => unknown;
+}
+declare class ReleasedRequest extends Payload {
+  readonly letter: Letter;
+  readonly signal: AbortSignal;
+  readonly from: Key;
+  readonly subject: string;
+  readonly headers: Headers;
+  readonly id: string;
+  readonly attempt: number;
+}
+type ReleasedServiceBody = string | Uint8Array | JSONBody;
+type ReleasedServiceHandler = (request: Request) => ServiceBody | void | Promise<ServiceBody | void>;
+interface ReleasedRequestOptions {
+  timeout: number;
+  headers?: OutgoingHeaders;
+  signal?: AbortSignal;
+}
+declare class ReleasedService {
+  constructor(client: Client, allow?: Allow, options?: ServiceOptions);
+  handle: (subject: string, handler: ((request: Request) => ServiceBody | void | Promise<ServiceBody | void>)) => void;
+  run: () => () => void;
+  submit: (to: Key, subject: string, body?: ServiceBody, options?: SubmitOptions) => Promise<Receipt>;
+  request: (to: Key, subject: string, body: ServiceBody | undefined, options: RequestOptions) => Promise<Payload>;
+}
+interface ReleasedServiceOptions {
+  other?: (letter: Letter) => unknown;
+}
+interface ReleasedSubmitOptions extends Pick<SendOptions, 'until' | 'quiet' | 'deadline' | 'idempotencyKey' | 'signal'> {
+  headers?: OutgoingHeaders;
+}
 interface ReleasedProviderEvents {
   synced: boolean;
   sync: boolean;
   status: { status: 'connecting' | 'connected' | 'disconnected'; };
   unsaved: boolean;
   readOnly: boolean;
+  refused: boolean;
   warning: Error;
   error: SottoError;
 }
@@ -1303,11 +1392,13 @@ declare class ReleasedSottoProvider extends Emitter<ProviderEvents> {
   get synced(): boolean;
   get unsaved(): boolean;
   get readOnly(): boolean;
+  get refused(): boolean;
   get status(): ProviderEvents['status']['status'];
   off: <K extends keyof ProviderEvents>(name: K, f: (value: ProviderEvents[K]) => unknown) => void;
   connect: () => void;
   disconnect: () => void;
   flush: () => Promise<void>;
+  sendAgain: () => Promise<void>;
   acceptLoss: () => Promise<void>;
   destroy: () => void;
   discard: () => Promise<void>;
