@@ -1,10 +1,9 @@
 import { anySignal, untilAborted } from './util/abort.js';
-import { Acks, isKept } from './inbound/acks.js';
+import { Acks } from './inbound/acks.js';
 import { aDelay, aSerial, checkChange, checkConfiguration, checkGroupOption, checkSend, checkSendFile } from './arguments.js';
-import { keepAttached } from './session/attach.js';
 import { fromHex, hex } from './util/bytes.js';
 import { Capabilities, type Lifetimes, lifetimesOf } from './session/capabilities.js';
-import { ChannelPort, isChannelFrame, type Login } from './channelport.js';
+import { ChannelPort } from './channelport.js';
 import {
   aBoolean, aFunction, aGroup, aList, anObject, aString, check, checkOptions, checkSignal, optional, withMethod,
 } from './util/check.js';
@@ -14,6 +13,7 @@ import { Contacts } from './e2ee/contacts.js';
 import type { Names } from './crypto/group.js';
 import type { Key } from './crypto/identity.js';
 import { LetterKeys } from './crypto/letterkeys.js';
+import { Dispatcher } from './dispatcher.js';
 import { asError, malformed, SottoError } from './errors.js';
 import { Emitter, type Off } from './util/events.js';
 import { type FileProgress, FileReceiver } from './transfer/filereceive.js';
@@ -34,20 +34,25 @@ import { LateReceipts } from './inbound/latereceipts.js';
 import { readKey, readURL } from './util/input.js';
 import { Keyring } from './e2ee/keyring.js';
 import { type Body, contentOf, type Letter } from './letter.js';
+import { Listeners } from './inbound/listeners.js';
+import { Logins } from './logins.js';
 import { LogLinks } from './session/loglinks.js';
 import type { LogPort } from './logport.js';
 import { Matches } from './subscription/match.js';
+import { modeOf } from './session/mode.js';
 import { Notices } from './e2ee/notices.js';
 import type { ClientEvents, ClientOptions } from './options.js';
 import { Admission } from './outbox/admission.js';
 import { Outbox } from './outbox/outbox.js';
 import { Pacer } from './session/pacer.js';
+import type { Parts } from './parts.js';
 import { Patience } from './util/patience.js';
 import { Visibility, type Watch, Watches } from './subscription/presence.js';
 import { type GroupOption, type JoinedRoom, type Publication, Publications } from './subscription/publications.js';
 import { Receiver } from './inbound/receiver.js';
 import { Records } from './store/records.js';
 import { Refusals } from './outbox/refusal.js';
+import { type Events, Reporter } from './reporter.js';
 import { type Answer, Requests } from './session/requests.js';
 import { Retry } from './session/retry.js';
 import { Siblings } from './session/siblings.js';
@@ -55,21 +60,17 @@ import { Ability, Role } from './session/role.js';
 import { Seen } from './store/seen.js';
 import { type Outgoing, type Receipt, receiptOf, Sender, type SendOptions } from './outbox/sender.js';
 import type { SendFileOptions, SendPart } from './transfer/sending.js';
-import { isPrivate, type Server, Servers } from './session/servers.js';
-import type { Session, WebSocketClass } from './session/session.js';
+import { type Server, Servers } from './session/servers.js';
+import type { WebSocketClass } from './session/session.js';
 import { Finisher } from './shutdown.js';
 import { removeAbandonedCopies } from './spool/spool.js';
 import { MemoryStorage, type Storage } from './store/storage.js';
 import { Transmitter } from './outbox/transmitter.js';
 import { addressOf, forgetKey } from './session/trust.js';
-import { OfflineWarning, type Warning } from './warnings.js';
-import { type Frame, isLetter, newFrame, Type } from './wire/frame.js';
-import { decodeServers, encodeAddServer, requestServers } from './wire/nodeinfo.js';
+import { newFrame, Type } from './wire/frame.js';
+import { encodeAddServer } from './wire/nodeinfo.js';
 import { Work } from './work.js';
 import { Worker } from './inbound/worker.js';
-
-/** For so many ms, a client that has lost its connection takes the primary role back when it has a new one. */
-const reclaimTime = 120_000;
 
 /** How long a worker that is closing waits for the receipts of its notices, in ms. A job is answered only after its notice. */
 const noticeTime = 5000;
@@ -102,7 +103,6 @@ export class Client extends Emitter<ClientEvents> {
   private readonly letterKeys: LetterKeys;
   /** @internal */
   readonly sender: Sender;
-  private readonly transmitter: Transmitter;
   private readonly publications: Publications;
   private readonly matches: Matches;
   private readonly visibility: Visibility;
@@ -114,40 +114,35 @@ export class Client extends Emitter<ClientEvents> {
   readonly worker: Worker | undefined;
   private readonly role: Role;
   private readonly siblings: Siblings;
+  private readonly eventPort: Events = {
+    emit: (name, value) => this.emit(name, value),
+    hasListener: (name) => this.listenersOf(name).length > 0,
+  };
+  private readonly reporter = new Reporter(this.eventPort);
   private readonly pacer = new Pacer();
   private readonly work = new Work();
   private readonly finisher = new Finisher(this.work, {
     load: () => this.siblings.check().then(() => this.outbox.load()),
     stop: () => this.stop(false),
-    warn: (warning) => this.log(warning),
+    warn: (warning) => this.reporter.warn(warning),
   });
-  private readonly offline = new OfflineWarning((warning) => this.log(warning));
   /** @internal */
   readonly links = new LogLinks(this.pacer);
   /** @internal */
-  readonly relay = new Capabilities((answer) => this.adopt(answer), (err) => this.session?.abandon(err));
+  readonly relay = new Capabilities((answer) => this.logins.adopt(answer), (err) => this.logins.session?.abandon(err));
   /** @internal */
   readonly groupKeys: Groups;
   private readonly filesOut: FileSender;
   private readonly filesIn: FileReceiver;
-  private readonly lateReceipts: LateReceipts | undefined;
   private readonly known: Servers;
-  private readonly listening: (() => void)[] = []; // wait for a listener of messages, or for the relay's time
+  private readonly messageListeners: Listeners;
+  private readonly logins: Logins;
+  private readonly dispatcher: Dispatcher;
   private running: Promise<SottoError> | undefined;
-  private readonly ended = new AbortController(); // aborted with the result of `running`
-  private session: Session | undefined;
-  private sessionSignal: AbortSignal | undefined;
-  private login: Promise<void> | undefined; // pending until the session's card is published
-  private warned = false;
-  private warnedOfMemory = false;
-  private warnedOfUnsealed = false;
-  private loggedUnreadable = 0; // the value of `unreadableCount` when it was last logged
-  private readonly standby: boolean;
-  private lacksRole = false; // as a standby client, in its latest session
-  private heldRoleAt = -Infinity; // when the latest session ended, if it was the primary one
-  private duties = new AbortController(); // ends what the client does for its present role
-
-  readonly #options: ClientOptions; // with a token, shown by no inspection
+  /** This is aborted with the result of `running`. */
+  private readonly ended = new AbortController();
+  /** The options may contain a token, so the field is one that no inspection shows. */
+  readonly #options: ClientOptions;
 
   constructor(options: ClientOptions) {
     super();
@@ -155,8 +150,12 @@ export class Client extends Emitter<ClientEvents> {
     this.#options = options;
     void removeAbandonedCopies();
     const { identity } = options;
+    const { reporter } = this;
+    const mode = modeOf(options);
     const WebSocket = options.WebSocket ?? (globalThis.WebSocket as WebSocketClass | undefined);
-    if (WebSocket === undefined) throw malformed('WebSocket is not available; set the option WebSocket, for example from the package ws');
+    if (WebSocket === undefined) {
+      throw malformed('WebSocket is not available; set the option WebSocket, for example from the package ws');
+    }
     const credentials = new Credentials(WebSocket, options);
     const of = (what: string) => `${what}/${identity.key}/`;
     const onError = (err: Error) => this.emit('error', err);
@@ -165,23 +164,19 @@ export class Client extends Emitter<ClientEvents> {
       ? [{ url: options.url, ...(options.relay && { key: options.relay }) }]
       : options.url;
     this.known = new Servers(servers, storage, () => this.emit('serversChanged', this.servers));
-    const pool = Boolean(options.pool);
-    const isShared = pool || Boolean(options.sharedIdentity);
-    const secondary = pool ? false : options.secondary; // a worker does not yield to another tab
     const lock = `sotto/${of('primary')}${addressOf(this.known.selected.url)}`;
-    this.role = new Role(lock, secondary, storage.persistent, () => this.ability);
+    this.role = new Role(lock, mode.secondary, storage.persistent, () => this.ability);
     this.siblings = new Siblings(`${lock}/client/`, () => {
       this.outbox.expectMore();
       if (!this.role.secondary) this.outbox.load().catch((err: unknown) => onError(asError(err)));
     });
-    this.standby = isShared || Boolean(options.standby);
     this.role.onClaim = () => this.claimPrimary();
     const patience = new Patience(options.retryTimeout ?? undefined, Boolean(options.durable));
-    this.requests = new Requests((notice) => this.notice(notice), patience);
+    this.requests = new Requests((notice) => this.dispatcher.notice(notice), patience);
     this.recordTable = new RecordTable({ identity, storage, links: this.links, requests: this.requests, onError });
     this.records = new IdentityRecords(this.recordTable, onError);
     this.channelPort = new ChannelPort(identity, this.requests, this.pacer, onError, this.work);
-    const former = isShared ? new FormerCards(this.recordTable) : undefined;
+    const former = mode.isShared ? new FormerCards(this.recordTable) : undefined;
     this.keyring = new Keyring(identity, storage, of('card'), this.requests, onError, this, former, options.fetchesFiles);
     this.contacts = new Contacts({
       storage, prefix: of('contact'), requests: this.requests, onError, hasStorage: Boolean(options.storage),
@@ -195,11 +190,7 @@ export class Client extends Emitter<ClientEvents> {
         else if (isRefusal(p.error)) this.emit('refused', { ...receiptOf(p), error: p.error });
       },
     );
-    this.outbox.onFullOfUnread = () => {
-      const message = 'sending waits until recipients read earlier messages, which the client keeps because the relay ' +
-        'does not store them durably; raise the option pending, or give the relay a data directory';
-      this.advise(new SottoError('overloaded', message));
-    };
+    this.outbox.onFullOfUnread = () => reporter.fullOfUnread();
     const admission = new Admission(this.outbox);
     this.letterKeys = new LetterKeys(identity);
     this.sender = new Sender({
@@ -209,19 +200,16 @@ export class Client extends Emitter<ClientEvents> {
     const refusals = new Refusals({
       outbox: this.outbox, patience, queue: this.work.queue, durable: Boolean(options.durable),
       isRestoring: (room) => this.publications.isRestoring(room),
-      onWaiting: (to, { code }) => {
-        const message = `messages to ${to} wait until the relay accepts them (${code}); they are sent again automatically`;
-        this.advise(new SottoError(code, message, true, 'waiting'));
-      },
+      onWaiting: (to, refusal) => reporter.messagesWait(to, refusal),
     });
-    this.transmitter = new Transmitter({
+    const transmitter = new Transmitter({
       identity, contacts: this.contacts, outbox: this.outbox, admission, refusals, requests: this.requests, pacer: this.pacer,
       channels: this.channelPort, letterKeys: this.letterKeys,
     });
     this.acks = new Acks(identity);
     this.inbox = new Inbox({
       seen: new Seen({ storage, prefix: of('seen'), batchPrefix: of('seenbatch'), mayRepeat: options.mayRepeat ?? 0, onError }),
-      acks: this.acks, role: this.role, onError, stopsListeners: this.standby,
+      acks: this.acks, role: this.role, onError, stopsListeners: mode.isStandby,
       looksAhead: () => options.acceptFile !== undefined || this.groupKeys.consent.isPossible || this.groups.length > 0,
       crowding: () => this.receiver.crowding(),
       senderQuota: () => this.relay.senderQuota,
@@ -243,16 +231,16 @@ export class Client extends Emitter<ClientEvents> {
     this.visibility = new Visibility(options.visible ?? false, this.requests, onError);
     this.watches = new Watches(this.requests, onError);
     const notices = new Notices({
-      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, admission, sender: this.sender, patience, pool,
-      onFailure: (failure) => this.emit('refused', failure),
+      keyring: this.keyring, contacts: this.contacts, outbox: this.outbox, admission, sender: this.sender, patience,
+      pool: mode.isWorker, onFailure: (failure) => this.emit('refused', failure),
     });
     const send: SendPart = (to, content, o = {}, how = {}) => this.sender.send(to, content, o, { ...how, keep: false });
     this.filesOut = new FileSender(send, async (to, signal) => {
       const room = await this.relay.fileRoom();
-      const secondary = this.secondary || this.standby; // an answer can be lost when the role changes
+      const secondary = this.secondary || mode.isStandby; // an answer can be lost when the role changes
       return { room: room > 0 && (await this.contacts.takesStoredFiles(to, signal)) ? room : 0, secondary };
     });
-    const lateReceipts = (this.lateReceipts = options.lateReceipts ? new LateReceipts(this.sender) : undefined);
+    const lateReceipts = options.lateReceipts ? new LateReceipts(this.sender) : undefined;
     const onFile = (p: FileProgress) => {
       if (p.whole) lateReceipts?.send(p.from, fromHex(p.transfer, 16)!);
       this.emit('file', p);
@@ -263,7 +251,7 @@ export class Client extends Emitter<ClientEvents> {
       dropped: (from, transfer, reply) => notices.send(from, transfer, 'discarded', reply),
     });
     this.groupKeys = new Groups({
-      identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: this.standby,
+      identity, storage, prefix: of('group'), cardPrefix: of('lasting'), records: this.recordTable, isShared: mode.isStandby,
       patience,
       accept: options.acceptGroup ? (...args) => options.acceptGroup!(...args) : undefined,
       send: (to, content, { id, quiet, ...how }) =>
@@ -273,12 +261,12 @@ export class Client extends Emitter<ClientEvents> {
       expireCard: (key) => this.contacts.expire(key),
       hasNoCard: (key) => this.contacts.hasNoCard(key),
       ask: (verb, fields, signal) => this.requests.ask(verb, fields, signal),
-      hasStorage: Boolean(options.storage), isWorker: pool,
-      lacksInbox: () => this.session?.secondary === true,
+      hasStorage: Boolean(options.storage), isWorker: mode.isWorker,
+      lacksInbox: () => this.logins.session?.secondary === true,
       isSecondary: () => this.role.secondary,
       online: () => this.connection.online(),
       retry: (f, signal) => this.links.retry(f, signal),
-      login: () => this.login,
+      login: () => this.logins.pending,
       clear: (name) => this.publish(name, '', { clear: true, retain: true }),
       onEpoch: (group) => this.publications.followEpoch(group),
       emit: (event, group) => {
@@ -298,38 +286,45 @@ export class Client extends Emitter<ClientEvents> {
       view: (link, group, seen) => this.groupKeys.view(link, group, seen),
       moved: (link, group) => this.groupKeys.logs.moved(link, group),
     };
+    this.messageListeners = new Listeners({
+      inbox: this.inbox, relay: this.relay, role: this.role, sender: this.sender, work: this.work, isWorker: mode.isWorker,
+      list: () => this.listenersOf('message'),
+      login: () => this.logins.pending,
+      skip: (letter) => this.skip(letter),
+    });
     this.receiver = new Receiver({
       identity, notices, onError, keyring: this.keyring, filesIn: this.filesIn, filesOut: this.filesOut, groups: this.groupKeys,
       patience, lateReceipts, onLateReceipt: (to, id) => this.emit('receipt', { id, to, status: 'read' }),
       relay: this.relay, acceptUnsealed: Boolean(options.acceptUnsealed), sealedOnly: Boolean(options.sealedOnly),
-      discardUnreadable: Boolean(options.discardUnreadable), pool,
+      discardUnreadable: Boolean(options.discardUnreadable), pool: mode.isWorker,
       isManualContact: (key) => options.x25519?.(key) !== undefined,
       hasSent: (id) => this.outbox.find(hex(id)) !== undefined,
-      onLetter: (letter) => this.deliver(letter),
-      onListenerFailure: ({ id, from }, err) => {
-        this.logIfUnheard('error', `a listener has failed to handle the message ${id} from ${from} (${err.message})`);
-      },
-      onUnreadable: (message) => this.reportUnreadable(message),
-      onUnsealed: (err) => {
-        if (!this.warnedOfUnsealed) this.logIfUnheard('error', err.message); // only once, since anybody can send such messages
-        this.warnedOfUnsealed = true;
-        onError(err);
-      },
+      onLetter: (letter) => this.messageListeners.deliver(letter),
+      onListenerFailure: (letter, err) => reporter.listenerFailed(letter, err),
+      onUnreadable: (message) => reporter.unreadable(message, this.unreadableCount),
+      onUnsealed: (err) => reporter.unsealed(err),
     });
-    if (pool) this.worker = this.newWorker(notices, onError);
+    if (mode.isWorker) this.worker = this.newWorker(notices, onError);
     this.connection = new Connection({
-      identity, storage, credentials, servers: this.known, role: this.role, asksStandby: this.standby, worker: pool,
+      identity, storage, credentials, servers: this.known, role: this.role, asksStandby: mode.isStandby, worker: mode.isWorker,
       allowLegacy: options.allowLegacy ?? false, shareToken: Boolean(options.shareToken),
       retry: new Retry(options.backoff?.min, options.backoff?.max),
-      onFrame: (f, session) => this.receive(f, session),
+      onFrame: (f, session) => this.dispatcher.receive(f, session),
       onPace: (fast) => this.requests.tell('set_pace', { fast }),
-      onRole: (session) => this.changeRole(session),
-      onUp: (session, signal) => this.up(session, signal),
-      onDown: (error, retryIn) => {
-        this.offline.down(error, retryIn);
-        this.emit('disconnected', { error, retryIn });
-      },
+      onRole: (session) => this.logins.changeRole(session),
+      onUp: (session, signal) => this.logins.begin(session, signal),
+      onDown: (error, retryIn) => reporter.down(error, retryIn),
     });
+    const parts: Parts = {
+      events: this.eventPort, lateReceipts, reporter, transmitter,
+      channelPort: this.channelPort, connection: this.connection, contacts: this.contacts, filesIn: this.filesIn,
+      groups: this.groupKeys, inbox: this.inbox, keyring: this.keyring, links: this.links, listeners: this.messageListeners,
+      matches: this.matches, pacer: this.pacer, publications: this.publications, receiver: this.receiver,
+      recordTable: this.recordTable, relay: this.relay, requests: this.requests, role: this.role, servers: this.known,
+      visibility: this.visibility, watches: this.watches, worker: this.worker,
+    };
+    this.logins = new Logins({ identity, mode, durable: Boolean(options.durable) }, parts);
+    this.dispatcher = new Dispatcher(parts);
   }
 
   private newWorker(notices: Notices, onError: (err: Error) => void): Worker {
@@ -340,7 +335,7 @@ export class Client extends Emitter<ClientEvents> {
     });
     const worker = new Worker({
       concurrency: concurrency ?? 1, mayRepeat: mayRepeat ?? 0, acks, runner, unanswered: work.callers, onError,
-      isReady: () => this.connected && relay.hasTime && this.isListening && !inbox.isClosed,
+      isReady: () => this.connected && relay.hasTime && this.messageListeners.isListening && !inbox.isClosed,
     });
     work.handlers.closed.addEventListener('abort', () => worker.update());
     return worker;
@@ -353,12 +348,12 @@ export class Client extends Emitter<ClientEvents> {
 
   /** Whether the client is logged in at the moment. */
   get connected(): boolean {
-    return this.session !== undefined && this.login === undefined;
+    return this.logins.isConnected;
   }
 
   /** Whether the client is secondary at the moment. A change is followed by a `connected` event. */
   get secondary(): boolean {
-    return this.role.secondary || this.lacksRole;
+    return this.logins.isSecondary;
   }
 
   /**
@@ -377,14 +372,7 @@ export class Client extends Emitter<ClientEvents> {
    * claimed too often.
    */
   async claimPrimary(): Promise<void> {
-    if (this.#options.secondary) throw malformed('a client with the option secondary cannot become primary; set standby instead');
-    await this.connection.online(); // by then the tabs have settled their roles
-    if (this.role.secondary) return this.role.claimThroughPrimaryTab();
-    try {
-      await this.requests.ask('claim_primary');
-    } catch (err) {
-      if (asError(err).code !== 'legacy-session') throw err; // such a session is always the primary one
-    }
+    return this.logins.claimPrimary();
   }
 
   /**
@@ -415,7 +403,7 @@ export class Client extends Emitter<ClientEvents> {
     try {
       why = await this.connection.run(this.prepare());
     } catch (err) {
-      why = asError(err); // of the storage
+      why = asError(err); // the storage has failed
     }
     this.finisher.stopped(why);
     void this.channelPort.shutDown(why);
@@ -427,7 +415,7 @@ export class Client extends Emitter<ClientEvents> {
     const stored = this.outbox.close(why);
     this.letterKeys.close();
     this.inbox.close();
-    for (const wake of this.listening.splice(0)) wake();
+    this.messageListeners.wake();
     this.filesOut.close(why);
     this.filesIn.close();
     this.keyring.close();
@@ -436,10 +424,7 @@ export class Client extends Emitter<ClientEvents> {
     this.relay.giveUp();
     this.role.close();
     this.siblings.close();
-    if (why.code !== 'closed' && this.listenersOf('message').length > 0) {
-      this.logIfUnheard('disconnected', `the client has stopped, and handles no more messages (${why.message})`);
-    }
-    this.emit('disconnected', { error: why, retryIn: undefined });
+    this.reporter.stopped(why);
     await untilAborted(stored, AbortSignal.timeout(1000)).catch(() => undefined); // a storage that hangs must not block `close`
     this.ended.abort(why);
     return why;
@@ -511,8 +496,8 @@ export class Client extends Emitter<ClientEvents> {
     if (this.groupKeys.accepted.isBehind) await this.groupKeys.settleRecord(AbortSignal.timeout(1000));
     this.inbox.close();
     this.worker?.update();
-    if (sendsUnstored && this.session !== undefined && this.finisher.hasUnstored) {
-      await this.finisher.sendUnstored(this.sessionSignal!);
+    if (sendsUnstored && this.logins.session !== undefined && this.finisher.hasUnstored) {
+      await this.finisher.sendUnstored(this.logins.sessionSignal!);
     }
     if (this.worker?.busy) await this.inbox.finish(noticeTime);
     else if (this.inbox.busy) await this.inbox.finish();
@@ -535,18 +520,14 @@ export class Client extends Emitter<ClientEvents> {
     };
   }
 
-  private get isListening(): boolean {
-    return this.listenersOf('message').length > 0 && !this.work.handlers.closed.aborted;
-  }
-
   private get ability(): number {
     if (!this.connection.isAvailable) return Ability.offline;
-    return this.isListening ? Ability.listening : Ability.online;
+    return this.messageListeners.isListening ? Ability.listening : Ability.online;
   }
 
-  /** Wakes the deliveries that wait for a listener, for the relay's time or for a change of role. Call it after each of these. */
+  /** Lets the letters and jobs go on that have waited for a listener, or for a change of role. */
   private resumeDelivery(): void {
-    for (const wake of this.listening.splice(0)) wake();
+    this.messageListeners.wake();
     this.worker?.update();
   }
 
@@ -905,7 +886,7 @@ export class Client extends Emitter<ClientEvents> {
    * user before dropping encryption. It is false if the relay cannot tell.
    */
   async isLegacy(contact: Key): Promise<boolean> {
-    return this.requests.ask('get_card', { key: readKey(contact), legacy: true }).then((answer) => answer.legacy === true, () => false);
+    return this.contacts.isLegacy(readKey(contact));
   }
 
   /**
@@ -975,7 +956,7 @@ export class Client extends Emitter<ClientEvents> {
     checkSignal(signal);
     const payload = encodeAddServer(readURL(url));
     await this.connect(signal);
-    this.session?.send(newFrame(Type.nodeInfo, { payload }));
+    this.logins.session?.send(newFrame(Type.nodeInfo, { payload }));
   }
 
   /** @internal Connects invitation links, and fetches the letters about them that came too early. */
@@ -992,213 +973,9 @@ export class Client extends Emitter<ClientEvents> {
     if (this.worker === undefined) this.connection.reconnect();
   }
 
-  /** A session begins. */
-  private up(session: Session, signal: AbortSignal): void {
-    this.session = session;
-    this.sessionSignal = signal;
-    this.offline.up();
-    this.worker?.connect(session, signal);
-    this.groupKeys.connecting(signal);
-    signal.addEventListener('abort', () => {
-      this.session = undefined;
-      this.requests.disconnect();
-      this.receiver.leftUnread.clear(); // the next session gets them again
-      if (this.standby) this.inbox.surrender();
-      this.heldRoleAt = session.secondary ? -Infinity : performance.now();
-    });
-    const { url } = this.known.selected;
-    if (!this.warned && !isPrivate(url)) {
-      this.warned = true;
-      this.emit('insecure', { url });
-    }
-    if (this.#options.durable && !session.relay.durable && !this.warnedOfMemory) {
-      this.warnedOfMemory = true;
-      const message = "the option durable is set, but the relay's inbox is in memory, so messages stay in the storage until " +
-        'they are read; start the relay without --memory';
-      this.advise(new SottoError('unsupported-version', message));
-    }
-    this.requests.connect(session, [
-      this.relay.request(),
-      ...this.visibility.restore(), ...this.publications.rejoin(), ...this.watches.restore(),
-      ...this.matches.again(),
-    ]);
-    if (session.legacy) {
-      // A legacy relay has no presence, so it would never correct the presence that an earlier relay has reported.
-      this.publications.forgetPresent();
-      this.watches.forget();
-      this.loggedIn({ session, signal, capabilities: {} });
-    }
-    this.filesIn.rewind();
-    this.lateReceipts?.rewind();
-    this.transmitter.write(session, signal).catch((err: unknown) => {
-      if (!signal.aborted) this.emit('error', asError(err));
-    });
-    session.send(newFrame(Type.nodeInfo, { payload: requestServers }));
-    if (session.legacy) this.relay.giveUp();
-    // The relay may not have noticed that the connection of another tab, or this client's former one, is dead.
-    const reclaims = this.role.hasStolenLock || (!this.role.secondary && performance.now() - this.heldRoleAt < reclaimTime);
-    if (this.standby && !session.worker && reclaims && session.secondary) this.requests.tell('claim_primary', {});
-    this.role.hasStolenLock = false;
-    this.assumeRole(session, [
-      // The answer about the card follows the capabilities, which say whether the relay lists groups.
-      session.legacy ? undefined : this.groupKeys.publishCard(session.relay.key, signal).then(() => this.groupKeys.catchUp.wait(signal)),
-    ]);
-  }
-
-  /** A standby session has got or lost the primary role. */
-  private changeRole(session: Session): void {
-    if (session.secondary) {
-      this.inbox.surrender();
-      this.receiver.leftUnread.clear();
-    } else {
-      this.filesIn.rewind();
-      this.groupKeys.promoted();
-    }
-    if (session === this.session) this.assumeRole(session); // otherwise `up` is yet to come, or the session is ending
-  }
-
-  /** Does what the session's role calls for, and emits `connected` after the card and any steps of a login. */
-  private assumeRole(session: Session, loginSteps?: unknown[]): void {
-    this.duties.abort();
-    this.duties = new AbortController();
-    const signal = anySignal([this.duties.signal, this.sessionSignal!]);
-    const { url } = this.known.selected;
-    this.lacksRole = this.standby && !this.role.secondary && session.secondary;
-    if (session.relay.key !== undefined && !session.secondary) {
-      void keepAttached(
-        this.#options.identity, session.relay.key, this.requests, (err) => this.emit('error', err), signal, this.relay,
-      );
-    }
-    // Until the relay has the card, messages to this client would not be post-quantum.
-    const announced = session.legacy ? undefined : this.keyring.announce(signal);
-    const ready = Promise.all([announced, ...loginSteps ?? []]).then(() => {
-      if (signal.aborted) return;
-      this.login = undefined;
-      this.emit('connected', { ...session.relay, url });
-      this.worker?.update();
-    });
-    if (loginSteps !== undefined || this.login !== undefined) this.login = ready;
-  }
-
-  /** The capabilities of a session are known. */
-  private loggedIn(login: Login): void {
-    this.channelPort.loggedIn(login);
-    this.groupKeys.connected(this.links.loggedIn(login), login.capabilities);
-    this.recordTable.notice();
-  }
-
-  /** Takes a frame. One that is malformed is passed over and told: it may be somebody else's. */
-  private async receive(f: Frame, session: Session): Promise<void> {
-    try {
-      if (isChannelFrame(f)) return await this.channelPort.user?.receive(f);
-      if (isLetter(f.type)) {
-        this.contacts.heardFrom(hex(f.sender));
-        if (this.worker !== undefined && isKept(f)) return this.worker.receive(f, session);
-        return await this.inbox.receive(f, session);
-      }
-      switch (f.type) {
-        case Type.receipt:
-          return await this.transmitter.receipt(f, session);
-        case Type.job:
-          return this.worker?.announce(f);
-        case Type.error:
-          return this.transmitter.error(f);
-        case Type.response:
-          return this.requests.receive(f.payload);
-        case Type.message:
-        case Type.roomMessage:
-          return await this.publications.receive(f);
-        case Type.logReply:
-        case Type.fileReply:
-          return this.links.receive(f);
-        case Type.nodeInfo:
-          return await this.known.discover(decodeServers(f.payload) ?? []);
-      }
-    } catch (err) {
-      this.emit('error', asError(err));
-    }
-  }
-
-  private notice(notice: Answer): void {
-    if (notice.t === 'gap') this.publications.gap(notice.topic);
-    else if (notice.t === 'room_gap') this.publications.roomGap(notice.room);
-    else if (notice.t === 'roster') this.publications.roster(notice);
-    else if (notice.t === 'roster_changed') this.groupKeys.notice(notice);
-    else if (notice.t === 'records_changed') this.recordTable.notice();
-    else if (notice.t === 'presence') this.watches.apply(notice);
-    else if (notice.t === 'pool_waits') this.reportPoolWaits();
-    else this.matches.take(notice);
-  }
-
-  private reportPoolWaits(): void {
-    const message = "the pool gets no jobs while a client outside it receives this identity's messages; stop that client";
-    this.advise(new SottoError('denied', message, true, 'in-use'));
-  }
-
-  /** Takes the relay's answer to `capabilities`. */
-  private adopt(answer: Answer): void {
-    this.pacer.adopt(answer);
-    this.transmitter.adopt(answer);
-    this.resumeDelivery();
-    if (this.session !== undefined) this.loggedIn({ session: this.session, signal: this.sessionSignal!, capabilities: answer });
-    if (typeof answer.keepalive_ms === 'number') this.session?.expectKeepalive(answer.keepalive_ms);
-    const clock = this.relay.wrongClock;
-    if (clock !== undefined) this.warn('clock', clock, new Error(clock.message));
-  }
-
-  /** Emits an event that must not go unnoticed: as an error, if it has no listener. */
-  private warn<K extends keyof ClientEvents>(name: K, value: ClientEvents[K], error: Error): void {
-    if (this.listenersOf(name).length > 0) this.emit(name, value);
-    else this.emit('error', error);
-  }
-
-  /**
-   * Emits `unreadable`. If neither that event nor `error` has a listener, the error also goes to the console, each time the count
-   * has grown tenfold.
-   */
-  private reportUnreadable(message: ClientEvents['unreadable']): void {
-    if (this.unreadableCount >= Math.max(10 * this.loggedUnreadable, 1) && this.listenersOf('unreadable').length === 0) {
-      this.loggedUnreadable = this.unreadableCount;
-      this.logIfUnheard('error', message.error.message);
-    }
-    this.warn('unreadable', message, message.error);
-  }
-
-  private log(warning: Warning): void {
-    if (this.listenersOf('warning').length > 0) this.emit('warning', warning);
-    else console.warn(`sotto: ${warning.message}`);
-  }
-
   /** @internal Emits an `error` that whoever runs the client should see, even without a listener. */
   advise(err: SottoError): void {
-    this.logIfUnheard('error', err.message);
-    this.emit('error', err);
-  }
-
-  /** Writes to the console if the event that tells of some trouble has no listener. */
-  private logIfUnheard(name: keyof ClientEvents, message: string): void {
-    if (this.listenersOf(name).length === 0) console.warn(`sotto: ${message}`);
-  }
-
-  private async deliver(letter: Letter): Promise<'handled' | 'late' | 'closed'> {
-    await this.login; // no message precedes the event `connected`
-    const { handlers } = this.work;
-    const lacksTime = () => letter.deadline !== undefined && !this.relay.hasTime;
-    const mustWait = () => !this.isListening || lacksTime();
-    if (this.worker !== undefined && mustWait()) return 'closed'; // another worker can have it
-    while (!this.inbox.isClosed && mustWait()) {
-      if (this.role.promotion !== undefined) { // the tab that has taken the role waits for this letter's lock
-        this.skip(letter);
-        return 'handled';
-      }
-      await new Promise<void>((resolve) => this.listening.push(resolve));
-    }
-    if (this.inbox.isClosed) return 'closed';
-    letter.signal.throwIfAborted();
-    if (this.relay.timeUntil(letter.deadline) <= 0) return 'late';
-    const callListeners = () => Promise.all(this.listenersOf('message').map(async (f) => f(letter)));
-    await handlers.run(() => this.sender.queues.listen(letter.from, callListeners));
-    return 'handled';
+    this.reporter.advise(err);
   }
 }
 

@@ -188,6 +188,12 @@ export class Contacts {
       .then((answer) => answer.stored_files === true, (err: unknown) => asError(err).code === 'not-found');
   }
 
+  /** Implements `Client.isLegacy`. */
+  isLegacy(who: Key): Promise<boolean> {
+    const asked = this.options.requests.ask('get_card', { key: who, legacy: true });
+    return asked.then((answer) => answer.legacy === true, () => false);
+  }
+
   /** Implements `Client.fetchesFiles`. */
   async fetchesFiles(who: Key, signal?: AbortSignal): Promise<boolean> {
     try {

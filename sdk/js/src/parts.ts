@@ -1,0 +1,52 @@
+import type { ChannelPort } from './channelport.js';
+import type { Contacts } from './e2ee/contacts.js';
+import type { Keyring } from './e2ee/keyring.js';
+import type { Groups } from './groups/groups.js';
+import type { RecordTable } from './identityrecords/table.js';
+import type { Inbox } from './inbound/inbox.js';
+import type { LateReceipts } from './inbound/latereceipts.js';
+import type { Listeners } from './inbound/listeners.js';
+import type { Receiver } from './inbound/receiver.js';
+import type { Worker } from './inbound/worker.js';
+import type { Transmitter } from './outbox/transmitter.js';
+import type { Events, Reporter } from './reporter.js';
+import type { Capabilities } from './session/capabilities.js';
+import type { Connection } from './session/connection.js';
+import type { LogLinks } from './session/loglinks.js';
+import type { Pacer } from './session/pacer.js';
+import type { Requests } from './session/requests.js';
+import type { Role } from './session/role.js';
+import type { Servers } from './session/servers.js';
+import type { Matches } from './subscription/match.js';
+import type { Visibility, Watches } from './subscription/presence.js';
+import type { Publications } from './subscription/publications.js';
+import type { FileReceiver } from './transfer/filereceive.js';
+
+/** The parts of a client that take part in a session. `Logins` starts them, and `Dispatcher` passes them their frames. */
+export interface Parts {
+  channelPort: ChannelPort;
+  connection: Connection;
+  contacts: Contacts;
+  events: Events;
+  filesIn: FileReceiver;
+  groups: Groups;
+  inbox: Inbox;
+  keyring: Keyring;
+  lateReceipts: LateReceipts | undefined;
+  links: LogLinks;
+  listeners: Listeners;
+  matches: Matches;
+  pacer: Pacer;
+  publications: Publications;
+  receiver: Receiver;
+  recordTable: RecordTable;
+  relay: Capabilities;
+  reporter: Reporter;
+  requests: Requests;
+  role: Role;
+  servers: Servers;
+  transmitter: Transmitter;
+  visibility: Visibility;
+  watches: Watches;
+  worker: Worker | undefined;
+}
