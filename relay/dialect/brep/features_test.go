@@ -13,10 +13,16 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 )
 
+// call adds a number to a request, sends it, and returns the answer.
+func (p *peer) call(request []byte) string {
+	p.t.Helper()
+	return p.ask(string(frame.AppendRequest(nil, 1, request)))
+}
+
 // whyUnavailable returns the relay's reason for lacking a feature, or "" if it offers the feature.
-func (p *logPeer) whyUnavailable(feature string) string {
+func (p *peer) whyUnavailable(feature string) string {
 	var c frame.Capabilities
-	require.NoError(p.t, json.Unmarshal(p.request([]byte(`{"t":"capabilities"}`)), &c))
+	require.NoError(p.t, json.Unmarshal([]byte(p.call([]byte(`{"t":"capabilities"}`))), &c))
 	reason := c.Unavailable[feature]
 	require.Equal(p.t, reason == "", slices.Contains(c.Features, feature), "%s must be either offered or explained", feature)
 	require.LessOrEqual(p.t, len(reason), 300, "clients would cut the reason")
@@ -42,13 +48,22 @@ func TestUnavailableFeaturesNameTheRemedy(t *testing.T) {
 		{feature: "durable", remedy: "--memory"},
 	} {
 		bubble(t, c.set, func(t *testing.T, r *rig) {
-			p := r.logPeer(groupMember)
+			p := r.extended(1)[0]
 			assert.Contains(t, p.whyUnavailable(c.feature), c.remedy)
 			if c.request != "" {
-				refusal := string(p.request([]byte(c.request)))
+				refusal := p.call([]byte(c.request))
 				denied(t, frame.CodeUnknownVerb, refusal)
 				assert.Contains(t, refusal, c.remedy)
 			}
 		})
 	}
+}
+
+func TestRelayWithoutLogsIgnoresTheRequestForNotices(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, r *rig) {
+		answer := r.extended(1)[0].call([]byte(`{"t":"capabilities","notices":true}`))
+		assert.Contains(t, answer, `"features"`)
+		assert.Contains(t, answer, `"notices":"it needs the feature logs"`)
+		assert.Nil(t, r.session(0).optional)
+	})
 }

@@ -2,6 +2,7 @@ package brep
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/binary"
 	"testing"
 
@@ -9,7 +10,6 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
@@ -76,32 +76,79 @@ func nativeSeeds(p *peer) (seeds [][]byte) {
 	}
 	add(p.frame(frame.TypeAck, make([]byte, 2*frame.AckSize)))
 	add(p.frame(frame.TypeLifetime, []byte{1}))
-	l := logPeer{peer: p, epoch: 1}
-	for _, f := range []*frame.Brep{
-		l.rosterFrame(fuzzRoster(p.id), true), l.entry(feed, "content"), l.entry(document, "content"),
-		l.snapshot(logs.Anchor{Seq: 1}, "content"), l.logFrame(frame.TypeErase, document[:]),
-		l.readFrame(logs.Read{Log: document, Credit: 1}), l.readFrame(logs.Read{Log: rosterLog}),
-		l.readFrame(logs.Read{Log: feed, Mode: logs.Check}), l.readFrame(logs.Read{Log: feed, Mode: logs.Stop}),
-		l.readFrame(logs.Read{Log: document, Mode: logs.Watch, After: logs.Anchor{Seq: 1}, Credit: 1}),
-	} {
+	for _, f := range logSeeds(p) {
 		add(f)
 	}
 	return seeds
 }
 
-// fuzzRoster returns the first roster, with one more member unless that is the owner.
-func fuzzRoster(member *crypto.Identity) *roster.Roster {
-	return signRoster(groupOwner, nil, func(r *roster.Roster) {
-		if member.Public() != groupOwner.Public() {
-			r.Members = append(r.Members, roster.Member{Key: member.Public()})
-		}
-	})
+var groupOwner = testenv.NumberedIdentity(1)
+
+// logSeeds are frames for the logs of the group that rosterFrame describes.
+func logSeeds(p *peer) []*frame.Brep {
+	rosterLog := roster.Address(groupOwner.Public(), crypto.GroupID{1}).Roster()
+	feed, document := rosterLog, rosterLog
+	feed[16], feed[17] = byte(logs.KindFeed), 1
+	document[16], document[17] = byte(logs.KindDocument), 1
+
+	write := func(typ frame.Type, h logs.Header) *frame.Brep {
+		return p.logFrame(typ, h.Append(nil, typ), []byte("content"))
+	}
+	read := func(q logs.Read) *frame.Brep { return p.logFrame(frame.TypeRead, q.Append(nil)) }
+	return []*frame.Brep{
+		p.rosterFrame(1),
+		write(frame.TypeAppend, logs.Header{Log: feed, Epoch: 1}),
+		write(frame.TypeAppend, logs.Header{Log: document, Epoch: 1}),
+		write(frame.TypeSnapshot, logs.Header{Log: document, Epoch: 1, Anchor: logs.Anchor{Seq: 1}}),
+		p.logFrame(frame.TypeErase, document[:]),
+		read(logs.Read{Log: document, Credit: 1}),
+		read(logs.Read{Log: rosterLog}),
+		read(logs.Read{Log: feed, Mode: logs.Check}),
+		read(logs.Read{Log: feed, Mode: logs.Stop}),
+		read(logs.Read{Log: document, Mode: logs.Watch, After: logs.Anchor{Seq: 1}, Credit: 1}),
+	}
+}
+
+func (p *peer) logFrame(typ frame.Type, payload ...[]byte) *frame.Brep {
+	f := p.frame(typ, payload...)
+	rand.Read(f.ID[:])
+	return f
+}
+
+// rosterFrame presents the first roster of a group in which the peer is the owner or a member. repair is the frame's flag.
+func (p *peer) rosterFrame(repair byte) *frame.Brep {
+	admin, member := testenv.NumberedIdentity(2).Public(), testenv.NumberedIdentity(3).Public()
+	r := roster.Roster{
+		Admins:   roster.SignAdmins(groupOwner, crypto.GroupID{1}, 1, []crypto.PublicKey{admin}),
+		Serial:   1,
+		Epoch:    1,
+		Relay:    testenv.NumberedIdentity(relaySeed).Public(),
+		KeyBlock: make([]byte, 4), // The block holds no keys.
+		Members:  []roster.Member{{Key: admin, Since: 1}, {Key: member, Since: 1}},
+	}
+	if p.id.Public() != groupOwner.Public() {
+		r.Members = append(r.Members, roster.Member{Key: p.id.Public()})
+	}
+	signed, err := roster.Sign(groupOwner, r)
+	require.NoError(p.t, err)
+	return p.logFrame(frame.TypeRoster, []byte{repair}, signed.Encoded, signed.KeyBlock)
+}
+
+// hostGroup has the relay host the group of rosterFrame.
+func (p *peer) hostGroup() {
+	p.send(p.rosterFrame(0))
+	reply, err := logs.DecodeReply(p.next().Payload)
+	require.NoError(p.t, err)
+	require.Zero(p.t, reply.Code, reply.Reason)
 }
 
 // FuzzAfterLogin: what a peer sends comes to the recipient byte for byte, or to
 // nobody, and a frame that is refused changes nothing.
 func FuzzAfterLogin(f *testing.F) {
-	r := newRig(f, withLogs(inbox.NewMemory(nil), func(s *relay.Server) { s.Limits = relay.Limits{Unmetered: true, LogEntries: 100} }))
+	r := newRig(f, func(r *rig) {
+		keepLogs(r)
+		r.server.Limits = relay.Limits{Unmetered: true, LogEntries: 100}
+	})
 	bob := r.login(testenv.NumberedIdentity(2), formExtended)
 	senders := []*session{}
 	for form := range formNames {
@@ -114,8 +161,8 @@ func FuzzAfterLogin(f *testing.F) {
 		for _, msg := range nativeSeeds(p) {
 			f.Add(uint8(transport.Binary), msg, true)
 		}
-		if l := newLogPeer(p); uint8(form) == formExtended {
-			l.must(l.rosterFrame(fuzzRoster(p.id), false))
+		if uint8(form) == formExtended {
+			p.hostGroup()
 		}
 		// The fuzzed sessions' replies are read by nobody but this.
 		go func() {

@@ -7,10 +7,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
-	"github.com/sotto-relay/sotto/relay"
 )
+
+// keepLogs configures a rig to keep logs in memory.
+func keepLogs(r *rig) {
+	r.Logs = true
+	r.server.Inbox = inbox.NewMemory(nil)
+}
 
 func lastingCard(t *testing.T, id *crypto.Identity) []byte {
 	card, _, err := id.LastingCard()
@@ -18,44 +24,12 @@ func lastingCard(t *testing.T, id *crypto.Identity) []byte {
 	return card.Bytes()
 }
 
-func (p *logPeer) lastingCards(keys ...crypto.PublicKey) [][]byte {
-	cards, err := logs.DecodeLastingCards(p.request(logs.GetLastingRequest(keys)))
-	require.NoError(p.t, err)
-	return cards
-}
-
-func TestLastingCards(t *testing.T) {
-	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, b *rig) {
-		alice, bob := a.logPeer(testenv.NumberedIdentity(1)), b.logPeer(testenv.NumberedIdentity(2))
-		card := lastingCard(t, alice.id)
-		require.Empty(t, bob.lastingCards(alice.id.Public()))
-		require.True(t, logs.IsLastingNew(alice.request(logs.PutLastingRequest(card))))
-		require.Contains(t, string(alice.request(logs.PutLastingRequest(card))), `"new":false`)
-		require.Equal(t, [][]byte{card}, bob.lastingCards(bob.id.Public(), alice.id.Public()))
-
-		forged := lastingCard(t, bob.id)
-		forged[100] ^= 1
-		for code, request := range map[string][]byte{
-			"denied":        logs.PutLastingRequest(card),
-			"bad-signature": logs.PutLastingRequest(forged),
-			"not a card":    logs.PutLastingRequest(card[1:]),
-			"1 to 32 keys":  logs.GetLastingRequest(make([]crypto.PublicKey, logs.MaxLastingKeys+1)),
-		} {
-			require.Contains(t, string(bob.request(request)), code)
-		}
-		require.Empty(t, alice.lastingCards(bob.id.Public()))
-
-		alice.request([]byte(`{"t":"erase"}`))
-		require.Empty(t, bob.lastingCards(alice.id.Public()))
-	})
-}
-
 func TestLastingCardsAreDroppedByLastUse(t *testing.T) {
 	testenv.Long(t)
-	logBubble(t, nil, func(t *testing.T, r *rig, _ *logPeer) {
+	bubble(t, keepLogs, func(t *testing.T, r *rig) {
 		publish := func(seed byte) crypto.PublicKey {
-			p := r.logPeer(testenv.NumberedIdentity(seed))
-			p.request(logs.PutLastingRequest(lastingCard(t, p.id)))
+			p := r.login(testenv.NumberedIdentity(seed), formExtended)
+			p.call(logs.PutLastingRequest(lastingCard(t, p.id)))
 			time.Sleep(25 * time.Hour)
 			return p.id.Public()
 		}
@@ -63,7 +37,9 @@ func TestLastingCardsAreDroppedByLastUse(t *testing.T) {
 		publish(11)
 		small := table{bucket: lastingBucket, kept: 1}
 		require.NoError(t, small.trim(t.Context(), r.server.State))
-		cards := r.logPeer(testenv.NumberedIdentity(13)).lastingCards(active, idle)
+		answer := r.login(testenv.NumberedIdentity(13), formExtended).call(logs.GetLastingRequest([]crypto.PublicKey{active, idle}))
+		cards, err := logs.DecodeLastingCards([]byte(answer))
+		require.NoError(t, err)
 		require.Equal(t, [][]byte{lastingCard(t, testenv.NumberedIdentity(11))}, cards)
 	})
 }

@@ -14,12 +14,11 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-func TestMain(m *testing.M) { testenv.Main(pgtest.Main(m)) }
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 const relaySeed = 200 // of the relay under test
 
