@@ -4,22 +4,21 @@ import (
 	"context"
 	"log"
 	"net/http"
-	"os"
 
 	"github.com/sotto-relay/sotto/blob/s3"
-	"github.com/sotto-relay/sotto/cluster/postgres"
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/node"
 )
+
+// db stands for the database of the cluster, such as the result of postgres.Open.
+var db cluster.Cluster
 
 // The nodes of a cluster share a bucket for the contents of stored files.
 func ExampleOpen() {
 	ctx := context.Background()
 	identity, err := crypto.LoadIdentity("relay.key")
 	check(err)
-	db, err := postgres.Open(ctx, os.Getenv("DATABASE_URL"), nil)
-	check(err)
-	defer db.Close()
 
 	bucket, err := s3.Open(ctx, "s3://my-bucket/relay")
 	check(err)

@@ -1,30 +1,28 @@
 package nats_test
 
 import (
-	"context"
 	"log"
 	"net/http"
 	"os"
 
+	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/cluster/nats"
-	"github.com/sotto-relay/sotto/cluster/postgres"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
+// db stands for the database of the cluster, such as the result of postgres.Open.
+var db cluster.Cluster
+
 // The nodes of a cluster exchange live traffic over NATS, and everything else through PostgreSQL.
 func ExampleWrap() {
-	ctx := context.Background()
 	identity, err := crypto.LoadIdentity("relay.key")
 	check(err)
-	db, err := postgres.Open(ctx, os.Getenv("DATABASE_URL"), nil)
-	check(err)
-	defer db.Close()
 
-	cluster, err := nats.Wrap(db, os.Getenv("NATS_URL"), identity, nil)
+	wrapped, err := nats.Wrap(db, os.Getenv("NATS_URL"), identity, nil)
 	check(err)
-	defer cluster.Close()
-	relay, err := node.New(node.Config{Identity: identity, Cluster: cluster})
+	defer wrapped.Close()
+	relay, err := node.New(node.Config{Identity: identity, Cluster: wrapped})
 	check(err)
 	defer relay.Close()
 	log.Print(http.ListenAndServe("127.0.0.1:8080", relay.Handler()))

@@ -6,11 +6,8 @@ import (
 	"log"
 	"net"
 	"os"
-	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/node"
@@ -45,43 +42,4 @@ func ExampleNode_Serve() {
 
 	fmt.Println(n.Server().Stats().Sessions, "session")
 	// Output: 1 session
-}
-
-// wrapped is the disk store with another inbox. It inherits the files, backups and health checks.
-type wrapped struct {
-	*disk.DB
-	inbox inbox.Store
-}
-
-func (w wrapped) Inbox() inbox.Store { return w.inbox }
-
-// A node on a disk store whose puts are counted, with a client that connects in memory.
-func ExampleNode_Dialer() {
-	dir, err := os.MkdirTemp("", "sotto")
-	check(err)
-	defer os.RemoveAll(dir)
-	ctx := context.Background()
-	id, _ := crypto.GenerateIdentity()
-	me, _ := crypto.GenerateIdentity()
-	db, err := disk.Open(dir+"/store", nil)
-	check(err)
-	defer db.Close()
-
-	var puts atomic.Int64
-	counted := inbox.Wrap(db.Inbox(), inbox.Hooks{Observe: func(_ context.Context, call inbox.Call) {
-		if call.Method == "Put" {
-			puts.Add(1)
-		}
-	}})
-	n, err := node.New(node.Config{Identity: id, Store: wrapped{db, counted}})
-	check(err)
-	defer n.Close()
-
-	c, err := client.New(ctx, &client.Config{Identity: me, Dial: n.Dialer("brep")})
-	check(err)
-	defer c.Close()
-	_, err = c.Send(ctx, me.Public(), client.Text("hello"), client.Until(client.Stored))
-	check(err)
-	fmt.Println("stored:", puts.Load())
-	// Output: stored: 1
 }

@@ -14,17 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox"
-	"github.com/sotto-relay/sotto/relay/metrics"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/certs"
@@ -37,27 +32,22 @@ func check(err error) {
 	}
 }
 
-// A durable relay with all four dialects, in the mux of an existing server.
+// db stands for the relay's store, such as the result of disk.Open.
+var db interface {
+	node.Store
+	Close() error
+}
+
+// A relay with all four dialects, in the mux of an existing server. Package inbox/disk has this example with a durable store.
 func Example() {
-	dir, err := os.MkdirTemp("", "sotto")
-	check(err)
-	defer os.RemoveAll(dir)
 	mux := http.NewServeMux()
 
-	id, err := crypto.LoadOrCreateIdentity(dir + "/identity")
+	id, err := crypto.GenerateIdentity()
 	check(err)
-	db, err := disk.Open(dir+"/store", nil)
-	check(err)
-	defer db.Close()
-	n, err := node.New(node.Config{Identity: id, Store: db, Contacts: mailbox.Open{}})
+	n, err := node.New(node.Config{Identity: id, InMemory: true, Contacts: mailbox.Open{}})
 	check(err)
 	defer n.Close()
 	mux.Handle("/sotto/", n.Handler())
-
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(metrics.New(n.Server()), metrics.NewStore(db),
-		metrics.NewMesh(n.Mesh()), metrics.NewUDP(n.UDPListeners()...))
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 
 	host := httptest.NewServer(mux)
 	defer host.Close()
@@ -77,9 +67,6 @@ func Example() {
 func ExampleNode_Run() {
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
-	db, err := disk.Open("relay-data", nil)
-	check(err)
-	defer db.Close()
 
 	cert, err := certs.LoadFiles("relay.crt", "relay.pem", nil)
 	check(err)
@@ -100,8 +87,6 @@ func ExampleNode_Run() {
 
 func ExampleNode_Shutdown() {
 	id, err := crypto.LoadOrCreateIdentity("relay.key")
-	check(err)
-	db, err := disk.Open("relay-data", nil)
 	check(err)
 	n, err := node.New(node.Config{Identity: id, Store: db})
 	check(err)

@@ -11,12 +11,21 @@ import (
 	"os"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/access"
 	"github.com/sotto-relay/sotto/relay/client/dial"
 	"github.com/sotto-relay/sotto/relay/node"
 )
+
+// A memoryStore stands for a durable store, such as the result of disk.Open.
+type memoryStore struct {
+	inbox inbox.Store
+	state inbox.State
+}
+
+func (s memoryStore) Inbox() inbox.Store { return s.inbox }
+func (s memoryStore) State() inbox.State { return s.state }
 
 func ExampleConfig_private() {
 	dir, err := os.MkdirTemp("", "sotto")
@@ -26,9 +35,7 @@ func ExampleConfig_private() {
 	check(os.WriteFile(dir+"/tokens", []byte(token), 0o600))
 	id, err := crypto.GenerateIdentity()
 	check(err)
-	db, err := disk.Open(dir+"/store", nil)
-	check(err)
-	defer db.Close()
+	db := memoryStore{inbox.NewMemory(nil), inbox.NewMemoryState(nil)}
 
 	members, err := access.Open(access.Config{TokenFile: dir + "/tokens"})
 	check(err)

@@ -58,22 +58,6 @@ func (s faultyState) Put(ctx context.Context, bucket, key string, value []byte) 
 	return s.State.Put(ctx, bucket, key, value)
 }
 
-func (s faultyState) Range(ctx context.Context, bucket, from string) iter.Seq2[inbox.Item, error] {
-	if s.hits("State.Range") {
-		return func(yield func(inbox.Item, error) bool) { yield(inbox.Item{}, errDevice) }
-	}
-	return s.State.Range(ctx, bucket, from)
-}
-
-func TestNodeStartsWhileItsStateCannotBeRead(t *testing.T) {
-	t.Parallel()
-	db, f := openDisk(t), new(fault)
-	f.method.Store("State.Range")
-	n := start(t, Config{Store: testStore{db.Inbox(), faultyState{db.State(), f}}, Files: db.Files()})
-	status, _ := probe(n.Health(), "/healthz")
-	require.Equal(t, 200, status)
-}
-
 func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 	type use func(context.Context, *client.Client) error
 	send := func(ctx context.Context, c *client.Client) error {
@@ -123,28 +107,6 @@ func TestFailuresOfTheStoreAreLogged(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestNewRefusesAStoreWithoutItsWrapper(t *testing.T) {
-	t.Parallel()
-	db := openDisk(t)
-	hooks := inbox.Hooks{
-		Encode: func(_ inbox.Address, data []byte) []byte { return append([]byte("+"), data...) },
-		Decode: func(_ inbox.Address, data []byte) ([]byte, error) { return data[1:], nil },
-	}
-	wrapped := Config{Store: testStore{inbox.Wrap(db.Inbox(), hooks), db.State()}}
-	require.NoError(t, start(t, wrapped).Close())
-	_, err := New(Config{Identity: testenv.Identity(t), Store: db, Logger: quiet})
-	require.ErrorContains(t, err, "written with other hooks")
-
-	n := start(t, wrapped)
-	inboxes, err := n.Admin().Inboxes(t.Context(), 10)
-	require.NoError(t, err)
-	require.Empty(t, inboxes.Inboxes, "the sample is nobody's mail")
-	logs, err := n.Admin().Logs(t.Context(), 10)
-	require.NoError(t, err)
-	require.Empty(t, logs.Logs)
-	require.Zero(t, n.Server().Stats().Held)
 }
 
 // An unlistableState cannot list one bucket before a time.

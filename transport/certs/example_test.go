@@ -6,18 +6,17 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/node"
 	"github.com/sotto-relay/sotto/transport/certs"
 )
+
+// db stands for the relay's store, such as the result of disk.Open.
+var db node.Store
 
 // A relay serves TLS with a certificate that can be renewed while it runs.
 func ExampleLoadFiles() {
 	identity, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
-	db, err := disk.Open("relay-data", nil)
-	check(err)
-	defer db.Close()
 	cert, err := certs.LoadFiles("fullchain.pem", "privkey.pem", nil)
 	check(err)
 

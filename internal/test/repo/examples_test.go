@@ -32,7 +32,6 @@ var withoutExample = map[string]string{
 
 func TestPublicPackagesHaveAnExample(t *testing.T) {
 	t.Parallel()
-	notPublic := regexp.MustCompile(`^(cmd|examples)/|(^|/)internal(/|$)`)
 	ours, _ := list(t)
 	for name := range ours {
 		if notPublic.MatchString(name) {

@@ -5,8 +5,12 @@ package repo
 import (
 	"bytes"
 	"encoding/json"
+	"go/parser"
+	"go/token"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -459,4 +463,72 @@ func TestLinked(t *testing.T) {
 		}
 		assert.ElementsMatch(t, want, mods, "modules that %s links", name)
 	}
+}
+
+// testModules are the small modules that the tests of an importable package may use, beside those that relay/node links.
+var testModules = []string{
+	"github.com/stretchr/testify", "go.yaml.in/yaml/v3", "go.uber.org/goleak",
+	"github.com/go-jose/go-jose/v4", "github.com/gtank/ristretto255", "github.com/gofrs/flock",
+}
+
+// go mod tidy downloads what the tests of every imported package need, even if the import is indirect. A test that needs
+// a large module therefore belongs in a package that nobody imports, such as relay/internal/test/storage.
+func TestTestsBringNoLargeModule(t *testing.T) {
+	t.Parallel()
+	packages, all := list(t)
+	for _, name := range importable(packages) {
+		may := slices.Concat(linked[name], linked["relay/node"], memoryModules, []string{textModule}, testModules)
+		files, err := filepath.Glob(filepath.Join(root, name, "*_test.go"))
+		require.NoError(t, err)
+		for _, file := range files {
+			for _, imp := range importsOf(t, file) {
+				reached := []string{imp}
+				if p := all[imp]; p != nil {
+					reached = append(reached, p.Deps...)
+				}
+				if i := slices.IndexFunc(reached, func(path string) bool { return isOutside(path, may) }); i >= 0 {
+					t.Errorf("%s/%s imports %s, so importers of %[1]s download %[4]s", name, filepath.Base(file), imp, reached[i])
+				}
+			}
+		}
+	}
+}
+
+var notPublic = regexp.MustCompile(`^(cmd|examples)/|(^|/)internal(/|$)`)
+
+// importable returns the names of the packages that a program of another module can import, directly or not.
+func importable(packages map[string]*pkg) []string {
+	var names []string
+	for name, p := range packages {
+		if notPublic.MatchString(name) {
+			continue
+		}
+		names = append(names, name)
+		for _, dep := range p.Deps {
+			if dep, ours := strings.CutPrefix(dep, module); ours {
+				names = append(names, dep)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// importsOf returns the imports of a file, whatever its build constraints are. go mod tidy ignores those too.
+func importsOf(t *testing.T, file string) (paths []string) {
+	parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
+	require.NoError(t, err)
+	for _, imp := range parsed.Imports {
+		paths = append(paths, strings.Trim(imp.Path.Value, `"`))
+	}
+	return paths
+}
+
+// isOutside reports whether a package belongs neither to the standard library, nor to sotto, nor to one of the modules.
+func isOutside(path string, modules []string) bool {
+	host, _, _ := strings.Cut(path, "/")
+	if !strings.Contains(host, ".") || strings.HasPrefix(path, module) {
+		return false
+	}
+	return !slices.ContainsFunc(modules, func(m string) bool { return strings.HasPrefix(path+"/", m+"/") })
 }

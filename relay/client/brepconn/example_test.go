@@ -8,19 +8,22 @@ import (
 	"log/slog"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
-	"github.com/sotto-relay/sotto/relay/node"
+	"github.com/sotto-relay/sotto/relay/dialect/brep"
+	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 // A client learns why the relay has ended it: a second one has logged in with the same key.
 func ExampleRelayError() {
 	quiet := slog.New(slog.DiscardHandler)
-	relay, err := node.New(node.Config{Identity: newIdentity(), Logger: quiet})
-	check(err)
-	defer relay.Close()
+	server := &relay.Server{Logger: quiet}
+	defer server.Close()
+	network := pipe.Listen()
+	go server.Serve(network, brep.Dialect{Identity: newIdentity()})
 
-	config := &client.Config{Identity: newIdentity(), Dial: relay.Dialer("brep"), Logger: quiet}
+	config := &client.Config{Identity: newIdentity(), Dial: network.Dial, Logger: quiet}
 	first, err := client.New(context.Background(), config)
 	check(err)
 	defer first.Close()

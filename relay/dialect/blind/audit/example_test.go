@@ -5,19 +5,18 @@ import (
 	"net/http"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/relay/dialect/blind"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 	"github.com/sotto-relay/sotto/relay/node"
 )
 
+// db stands for the relay's store, such as the result of disk.Open.
+var db node.Store
+
 // A relay writes a line to a file for each frame that its blind dialect delivers.
 func Example() {
 	identity, err := crypto.LoadOrCreateIdentity("relay.key")
 	check(err)
-	db, err := disk.Open("relay-data", nil)
-	check(err)
-	defer db.Close()
 	file, err := audit.OpenFile("audit.jsonl")
 	check(err)
 	defer file.Close()

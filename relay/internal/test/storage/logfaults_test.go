@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -280,7 +279,6 @@ func TestCrashDuringASnapshot(t *testing.T) {
 }
 
 func TestRestoredAndImportedLogs(t *testing.T) {
-	quiet := slog.New(slog.DiscardHandler)
 	open := func(dir string) *disk.DB {
 		db, err := disk.Open(dir, &disk.Options{Logger: quiet})
 		require.NoError(t, err)

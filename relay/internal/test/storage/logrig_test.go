@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -96,7 +95,6 @@ func logBubble(t *testing.T, set func(*relay.Server), f func(t *testing.T, r *ri
 
 // onEveryStore runs f with two nodes of a cluster, or twice the same server. PostgreSQL needs -long.
 func onEveryStore(t *testing.T, limits relay.Limits, f func(t *testing.T, a, b *rig)) {
-	quiet := slog.New(slog.DiscardHandler)
 	alone := func(t *testing.T, store inbox.Store) {
 		r := newRig(t, withLogs(store, func(s *relay.Server) { s.Limits = limits }))
 		f(t, r, r)

@@ -8,10 +8,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
@@ -24,6 +26,17 @@ func TestMain(m *testing.M) { testenv.Main(pgtest.Main(m)) }
 
 // relaySeed is the number of the relay's identity.
 const relaySeed = 200
+
+var quiet = slog.New(slog.DiscardHandler)
+
+// openDisk opens a store that is closed with the test.
+func openDisk(t testing.TB, dir string) *disk.DB {
+	t.Helper()
+	db, err := disk.Open(dir, &disk.Options{Logger: quiet})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, db.Close()) })
+	return db
+}
 
 // A rig is a relay that speaks brep, and keeps hold of its sessions.
 type rig struct {
@@ -46,7 +59,7 @@ type session struct {
 func newRig(t testing.TB, set func(*rig)) *rig {
 	r := &rig{
 		t:       t,
-		server:  &relay.Server{Logger: slog.New(slog.DiscardHandler)},
+		server:  &relay.Server{Logger: quiet},
 		Dialect: brep.Dialect{Identity: testenv.NumberedIdentity(relaySeed)},
 	}
 	if set != nil {

@@ -1,11 +1,10 @@
 //go:build long
 
-package relay
+package storage
 
 import (
 	"flag"
 	"fmt"
-	"runtime"
 	"testing"
 	"testing/synctest"
 
@@ -13,19 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox/disk"
+	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 var backlogSize = flag.Int("backlog", 5000, "messages of 1 KiB in TestBacklogOnDisk; the full size is 100000")
-
-// liveHeap returns the size of the reachable heap once the bubble is idle.
-func liveHeap() int64 {
-	synctest.Wait()
-	runtime.GC()
-	runtime.GC() // empties the pools
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
 
 // TestBacklogOnDisk: messages for a recipient who is offline, or connected but not reading,
 // go to the disk. They are flushed in order, and the flush takes the same small amount of
@@ -36,10 +29,10 @@ func TestBacklogOnDisk(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		connected bool
-		limits    Limits
+		limits    relay.Limits
 	}{
-		{"offline", false, Limits{OutboxMessages: 1 << 30, OutboxBytes: 1 << 30}}, // leaves FlushBytes as the only bound
-		{"slow", true, Limits{OutboxMessages: 100}},
+		{"offline", false, relay.Limits{OutboxMessages: 1 << 30, OutboxBytes: 1 << 30}}, // leaves FlushBytes as the only bound
+		{"slow", true, relay.Limits{OutboxMessages: 100}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -47,25 +40,31 @@ func TestBacklogOnDisk(t *testing.T) {
 				db, err := disk.Open(t.TempDir(), &disk.Options{CacheBytes: 1})
 				require.NoError(t, err)
 				t.Cleanup(func() { assert.NoError(t, db.Close()) })
-				b := newBench(t, &Server{Inbox: db.Inbox(), State: db.State(), Limits: tt.limits}, words{})
-				login := func() peer {
-					p := b.dial(1)
-					p.say("claim bob")
-					p.expect("welcome")
-					return p
+				r := newRig(t, func(r *rig) {
+					r.bubbled = true
+					r.server.Inbox, r.server.State = db.Inbox(), db.State()
+					r.server.Limits = tt.limits
+					r.server.Limits.Unmetered = true
+					r.server.Limits.Dialects = map[string]relay.DialectLimits{
+						"brep": {InboxMessages: n, InboxBytes: 1 << 30, InboxPerSender: n, InboxSenderBytes: 1 << 30},
+					}
+				})
+				recipient := testenv.NumberedIdentity(2)
+				login := func() *peer {
+					near, far := pipe.Options{Messages: 1}.New()
+					r.server.Speak(r).HandleConn(far)
+					options := &brepclient.ClientOptions{Identity: recipient}
+					c, err := brepclient.Connect(t.Context(), near, options)
+					require.NoError(t, err)
+					return &peer{Client: c, t: t, id: recipient}
 				}
-				var bob peer
+				var bob *peer
 				if tt.connected {
 					bob = login()
 				}
-				alice := b.as("alice")
-				go func() { // discards the receipts
-					for err := error(nil); err == nil; {
-						_, _, err = alice.Read()
-					}
-				}()
+				alice := r.login(testenv.NumberedIdentity(1))
 				for i := range n {
-					alice.say("send bob %01024d", i)
+					alice.data(recipient, fmt.Sprintf("%01024d", i))
 					if i%50 == 0 {
 						synctest.Wait()
 					}
@@ -78,17 +77,20 @@ func TestBacklogOnDisk(t *testing.T) {
 				if !tt.connected {
 					bob = login()
 				}
-				var growth int64
+				var growth int
 				for i := range n {
 					if i%(n/5+1) == 0 {
 						growth = max(growth, liveHeap()-base)
 					}
-					bob.expect(fmt.Sprintf("alice %01024d", i))
+					require.Equal(t, fmt.Sprintf("%01024d", i), bob.text())
 				}
+				go bob.Receive() // This acknowledges the last message.
 				t.Logf("%d messages: heap of %d KiB, and up to %d KiB more during the flush", n, base>>10, growth>>10)
-				assert.Less(t, growth, int64(maxGrowth))
+				assert.Less(t, growth, maxGrowth)
 				synctest.Wait()
-				st := b.balance()
+				st := r.server.Stats()
+				assert.EqualValues(t, n, st.Accepted+st.Found)
+				assert.Zero(t, st.Expired+st.Dropped)
 				assert.EqualValues(t, n, st.Delivered)
 				assert.Zero(t, st.Held)
 			})

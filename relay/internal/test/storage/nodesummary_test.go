@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"log/slog"
@@ -8,36 +8,37 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 func TestSummary(t *testing.T) {
 	t.Parallel()
-	db := openDisk(t)
+	db := openDisk(t, t.TempDir())
 	remedy := func(string, string) string { return "" }
 	for name, c := range map[string]struct {
-		config    Config
+		config    node.Config
 		has, omit []string
 	}{
 		"default": {
 			has: []string{"level=INFO", `messages="memory`, `files="memory`, "(Config.Store)", "push (Config.Push)"},
 		},
 		"disk": {
-			config: Config{Store: db, NoLogs: true},
+			config: node.Config{Store: db, NoLogs: true},
 			has:    []string{"level=INFO", "messages=" + db.Dir(), "files=" + db.Dir(), "(Config.NoLogs)"},
 			omit:   []string{"Config.Store", "backups"},
 		},
 		"wrapped": {
-			config: Config{Store: testStore{inbox.Wrap(db.Inbox(), inbox.Hooks{}), db.State()}},
-			has:    []string{"level=INFO", "messages=node.testStore ", "backups (admin.Backupper)"},
+			config: node.Config{Store: testStore{inbox.Wrap(db.Inbox(), inbox.Hooks{}), db.State()}},
+			has:    []string{"level=INFO", "messages=storage.testStore ", "backups (admin.Backupper)"},
 		},
 		"basic": {
-			config: Config{Store: testStore{struct{ inbox.Store }{db.Inbox()}, db.State()}},
+			config: node.Config{Store: testStore{struct{ inbox.Store }{db.Inbox()}, db.State()}},
 			has: []string{
 				"level=WARN", "does not promise to survive a crash", "Config.Durable",
 				"inbox.Rewriter", "inbox.Lister", "inbox.Meter", "inbox.Gauge", "inbox.Inspector",
 			},
 		},
-		"program": {config: Config{Remedy: remedy}, has: []string{"push;"}, omit: []string{"Config."}},
+		"program": {config: node.Config{Remedy: remedy}, has: []string{"push;"}, omit: []string{"Config."}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log logBuffer

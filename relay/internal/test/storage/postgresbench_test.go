@@ -1,8 +1,10 @@
-package postgres
+package storage
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,7 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 )
 
-// BenchmarkStore runs each workload on inbox/disk and on a fenced DB, both with fsync and 1 KiB
+// BenchmarkStore runs each workload on inbox/disk and on PostgreSQL, both with fsync and 1 KiB
 // messages, and reports the two rates and their ratio. Use a fixed count, such as -benchtime 50000x.
 func BenchmarkStore(b *testing.B) {
 	server := pgtest.New(b, &pgtest.Options{Fsync: true})
@@ -38,10 +40,11 @@ func BenchmarkStore(b *testing.B) {
 			onDisk := w.run(b, local.Inbox())
 			require.NoError(b, local.Close())
 
-			db := openURL(b, server.URL(), Options{})
-			installNode(b, db)
+			db := openDatabase(b, server.URL(), pgtest.Schema())
+			db.join(b)
 			if w.analyzed {
-				execSQL(b, db, "VACUUM ANALYZE inboxes, entries")
+				_, err := db.connect(b).Exec(b.Context(), "VACUUM ANALYZE inboxes, entries")
+				require.NoError(b, err)
 			}
 			took := w.run(b, db.Inbox())
 			b.ReportMetric(float64(took)/float64(b.N), "ns/op")
@@ -101,4 +104,22 @@ func checkAll(b *testing.B, s inbox.Store) time.Duration {
 			b.Error("an entry or an error:", err)
 		}
 	})
+}
+
+func numbered(n int) inbox.Address { return inbox.Address{Name: fmt.Sprintf("%032d", n)} }
+
+// timed calls step for 0 to n-1 on several goroutines.
+func timed(workers, n int, step func(i int)) time.Duration {
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	start := time.Now()
+	for range workers {
+		wg.Go(func() {
+			for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
+				step(i - 1)
+			}
+		})
+	}
+	wg.Wait()
+	return time.Since(start)
 }

@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"io"
@@ -10,14 +10,14 @@ import (
 
 	"github.com/sotto-relay/sotto/blob"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/inbox/disk"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
+	"github.com/sotto-relay/sotto/relay/node"
 )
 
 // withClient starts a Node, lets a client use it, and closes both. It returns what the Node has logged.
-func withClient(t *testing.T, c Config, use func(*client.Client)) string {
+func withClient(t *testing.T, c node.Config, use func(*client.Client)) string {
 	var log logBuffer
 	c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	n := start(t, c)
@@ -27,13 +27,6 @@ func withClient(t *testing.T, c Config, use func(*client.Client)) string {
 	defer user.Close()
 	use(user)
 	return log.String()
-}
-
-func openDisk(t *testing.T) *disk.DB {
-	db, err := disk.Open(t.TempDir(), &disk.Options{Logger: quiet})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	return db
 }
 
 // A storedFile is uploaded to one Node, and downloaded from others.
@@ -59,29 +52,30 @@ func (f *storedFile) download(c *client.Client) {
 
 func TestFilesMoveFromTheStateToTheirOwnStore(t *testing.T) {
 	t.Parallel()
-	db, id, file := openDisk(t), testenv.Identity(t), &storedFile{t: t}
+	db, id, file := openDisk(t, t.TempDir()), testenv.Identity(t), &storedFile{t: t}
 	withoutFiles := testStore{db.Inbox(), db.State()}
-	require.Contains(t, withClient(t, Config{Identity: id, Store: withoutFiles}, file.upload), `files="with the state`)
-	require.NotContains(t, withClient(t, Config{Identity: id, Store: withoutFiles}, file.download), "level=WARN")
+	require.Contains(t, withClient(t, node.Config{Identity: id, Store: withoutFiles}, file.upload), `files="with the state`)
+	require.NotContains(t, withClient(t, node.Config{Identity: id, Store: withoutFiles}, file.download), "level=WARN")
 
-	own := Config{Identity: id, Store: withoutFiles, Files: blob.NewDir(t.TempDir())}
+	own := node.Config{Identity: id, Store: withoutFiles, Files: blob.NewDir(t.TempDir())}
 	require.Contains(t, withClient(t, own, file.download), "moving the files")
 	require.NotContains(t, withClient(t, own, file.download), "moving the files")
 }
 
 func TestFilesInAnEarlierStoreAreReported(t *testing.T) {
 	t.Parallel()
-	db, id, file := openDisk(t), testenv.Identity(t), &storedFile{t: t}
-	withClient(t, Config{Identity: id, Store: db}, file.upload)
-	for _, c := range []Config{{Store: struct{ Store }{db}}, {Store: db, Files: blob.NewDir(t.TempDir())}} {
+	db, id, file := openDisk(t, t.TempDir()), testenv.Identity(t), &storedFile{t: t}
+	withClient(t, node.Config{Identity: id, Store: db}, file.upload)
+	for _, c := range []node.Config{{Store: struct{ node.Store }{db}}, {Store: db, Files: blob.NewDir(t.TempDir())}} {
 		require.Regexp(t, "level=WARN.*files that were stored earlier", withClient(t, c, func(*client.Client) {}))
 	}
-	require.NotContains(t, withClient(t, Config{Identity: id, Store: db}, file.download), "level=WARN")
+	require.NotContains(t, withClient(t, node.Config{Identity: id, Store: db}, file.download), "level=WARN")
 }
 
 func TestNoFilesInMemoryBesideDurableChats(t *testing.T) {
 	t.Parallel()
-	log := withClient(t, Config{Store: testStore{openDisk(t).Inbox(), inbox.NewMemoryState(nil)}}, func(c *client.Client) {
+	store := testStore{openDisk(t, t.TempDir()).Inbox(), inbox.NewMemoryState(nil)}
+	log := withClient(t, node.Config{Store: store}, func(c *client.Client) {
 		_, err := files.Put(testContext(t), c, strings.NewReader("a photo"), nil)
 		require.ErrorIs(t, err, files.ErrUnsupported)
 	})
@@ -90,8 +84,8 @@ func TestNoFilesInMemoryBesideDurableChats(t *testing.T) {
 
 func TestDurableFilesNeedAnInboxThatSaysSo(t *testing.T) {
 	t.Parallel()
-	db := openDisk(t)
+	db := openDisk(t, t.TempDir())
 	store := testStore{struct{ inbox.Store }{db.Inbox()}, db.State()}
-	_, err := New(Config{Identity: testenv.Identity(t), Store: store, Files: db.Files(), Logger: quiet})
+	_, err := node.New(node.Config{Identity: testenv.Identity(t), Store: store, Files: db.Files(), Logger: quiet})
 	require.ErrorContains(t, err, "Config.Durable")
 }
