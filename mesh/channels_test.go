@@ -41,7 +41,7 @@ func (c *client) bind(endpoints ...byte) end {
 }
 
 func (n *node) secondary(id *crypto.Identity) *client {
-	return n.connectWith(&brepclient.ClientOptions{Identity: id, Secondary: true})
+	return n.connectWith(&brepclient.ClientOptions{Identity: id, Secondary: true}, false)
 }
 
 // channelPeer links with a fake relay that claims to carry channels.

@@ -179,8 +179,9 @@ func TestPartitions(t *testing.T) {
 						i := rng.IntN(len(p.clients)) // moves, perhaps to the other side
 						p.listen(0)
 						p.clients[i].close()
-						p.clients[i] = p.nodes[rng.IntN(len(p.nodes))].attach(p.clients[i].id)
-						p.clients[i].mute.Store(rng.IntN(2) == 0) // what it gets from now on goes where it goes next
+						next := p.nodes[rng.IntN(len(p.nodes))]
+						mute := rng.IntN(2) == 0 // What a muted client gets must follow it to its next relay.
+						p.clients[i] = next.attachMuted(p.clients[i].id, mute)
 						p.chat()
 						p.listen(time.Duration(rng.IntN(40)) * time.Second)
 						w.part("")

@@ -78,10 +78,7 @@ func TestRelayWithoutDiskLosesNoStoredMail(t *testing.T) {
 		alice, id := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
 		alice.text(id, "one")
 		require.Equal(t, []string{"one:2"}, alice.hears(time.Second))
-		bob := b.login(id)
-		bob.mute.Store(true)
-		bob.say(crypto.Attach(id, b.id.Public(), time.Now().Add(time.Hour)))
-		bob.response()
+		bob := b.attachMuted(id, true)
 		require.Equal(t, []string{"one"}, bob.hears(10*time.Minute))
 		require.Equal(t, 1, a.stored(), "it has not been read")
 

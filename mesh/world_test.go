@@ -231,10 +231,10 @@ func (c *keyless) Read() (transport.Kind, []byte, error) {
 
 func (n *node) connect(id *crypto.Identity, legacy bool) *client {
 	n.w.t.Helper()
-	return n.connectWith(&brepclient.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy})
+	return n.connectWith(&brepclient.ClientOptions{Identity: id, ManualAck: true, AllowLegacy: legacy}, false)
 }
 
-func (n *node) connectWith(o *brepclient.ClientOptions) *client {
+func (n *node) connectWith(o *brepclient.ClientOptions, mute bool) *client {
 	n.w.t.Helper()
 	conn, err := n.net.Dial(context.Background())
 	require.NoError(n.w.t, err)
@@ -248,6 +248,7 @@ func (n *node) connectWith(o *brepclient.ClientOptions) *client {
 		t: n.w.t, id: o.Identity, at: n, conn: b,
 		in: make(chan frame.Brep, 10_000), responses: make(chan string, 10_000), gone: make(chan struct{}),
 	}
+	c.mute.Store(mute)
 	go func() {
 		defer close(c.gone)
 		for {
@@ -273,7 +274,14 @@ func (n *node) connectWith(o *brepclient.ClientOptions) *client {
 // attach has the client say where it is.
 func (n *node) attach(id *crypto.Identity) *client {
 	n.w.t.Helper()
-	c := n.login(id)
+	return n.attachMuted(id, false)
+}
+
+// attachMuted is like attach, but sets mute before the first frame is read. Setting it afterwards is too late for mail
+// that moves at the login.
+func (n *node) attachMuted(id *crypto.Identity, mute bool) *client {
+	n.w.t.Helper()
+	c := n.connectWith(&brepclient.ClientOptions{Identity: id, ManualAck: true}, mute)
 	c.say(crypto.Attach(id, n.id.Public(), time.Now().Add(time.Hour)))
 	require.Contains(c.t, c.response(), `"ok":true`)
 	return c
