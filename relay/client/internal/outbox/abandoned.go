@@ -6,13 +6,13 @@ import (
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
-// Receipts set the pace: they widen the lanes' windows and the share, and keep the backlogs right. A receipt counts
-// even if its message was abandoned in flight, because the deadline passed or the caller gave up. Otherwise the pace
-// would stay slow, so that further queued messages would be abandoned too, and the queue would never drain.
+// Receipts set the pace: they widen the lanes' windows and the share, and keep the backlogs right. A message is abandoned
+// if its deadline passes or its caller gives up while it is in flight. Its receipt must still count. Otherwise the pace
+// would stay slow, further queued messages would be abandoned too, and the queue would never drain.
 
 const maxAbandoned = 256
 
-// A transmission is what the pace needs to know of a message that was sent.
+// A transmission holds the facts about a sent message that are needed when its receipt arrives.
 type transmission struct {
 	id       [16]byte
 	lane     laneKey

@@ -18,7 +18,8 @@ var ErrDuplicate = errors.New("client: a message with this ID is already pending
 // waits for that write.
 func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 	m.outcome = newOutcome()
-	isRecorded := m.ready // by EnqueueBatch
+	// EnqueueBatch has already written its messages to the journal, and marked them as ready.
+	isRecorded := m.ready
 	a := admission{m: m}
 	blocked, err := o.tryAdd(&a)
 	if blocked != nil {
@@ -39,12 +40,16 @@ func (o *Outbox) Enqueue(ctx context.Context, m *Message) error {
 
 // An admission is the state of one call of Enqueue.
 type admission struct {
-	m         *Message
-	inHandler bool     // a letter's handler is waiting for the call
-	joins     *Message // the pending message with the same ID that the call waits for
+	m *Message
+	// inHandler is set if a letter's handler is waiting for the call.
+	inHandler bool
+	// joins is the pending message with the same ID, if the call waits for one.
+	joins *Message
 
-	isAdded bool // false if a pending message with the same ID takes the place of m
-	onTrial bool // see Message
+	// isAdded is set once m is in the Outbox. It stays false if a pending message with the same ID takes the place of m.
+	isAdded bool
+	// onTrial is set if the call has to wait for the first receipt of m; see progress.onTrial.
+	onTrial bool
 }
 
 // tryAdd adds a message, or returns the obstacle that it has to wait for.
@@ -132,12 +137,13 @@ func (l *lane) heldAboutGroups() (count int) {
 	return count
 }
 
-// makeRoomToKeep reports whether m fits within MaxKept. To make room, it releases the oldest messages that are stored
-// and have had their result reported, or that the relay has been quiet about. A handler cannot wait for room, so if
-// inHandler is set, any message whose result has been reported is released.
+// makeRoomToKeep reports whether m fits within MaxKept. To make room, it releases kept messages, beginning with the oldest.
+// A message can be released if it is stored and its result has been reported, or if it has been Handed for QuietTime.
+// A handler cannot wait for room, so if inHandler is set, any message whose result has been reported can be released.
 func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 	awaitsRead, now := false, time.Now()
-	unseen := o.kept.Messages // ends the loop early: kept messages are mostly the oldest, and a long queue may follow
+	// The loop ends after the last kept message. Kept messages are mostly the oldest, and a long queue may follow them.
+	unseen := o.kept.Messages
 	for e := o.all.Front(); unseen > 0 && !o.kept.fits(m, o.cfg.MaxKept); {
 		old := e.Value.(*Message)
 		e = e.Next()
@@ -162,8 +168,8 @@ func (o *Outbox) makeRoomToKeep(m *Message, inHandler bool) bool {
 	return fits
 }
 
-// admit appends a new message. If the message belongs in the journal, it gets a number, and is held back until it is
-// recorded, unless it may be sent first.
+// admit appends a new message. A message that belongs in the journal gets a number there. It is not sent until it has been
+// written, unless maySendFirst allows that.
 func (o *Outbox) admit(m *Message) {
 	if o.belongsInJournal(m) && !m.ready {
 		m.number = o.journal.Next()

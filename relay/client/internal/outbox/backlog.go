@@ -12,7 +12,10 @@ const (
 	// readingTime is how long senders wait for a recipient that acknowledges nothing. After that, the relay's quota decides.
 	readingTime = 10 * time.Second
 
-	caughtUp  = 16 // unread letters
+	// caughtUp is the number of unread letters at which a recipient counts as having nearly caught up.
+	caughtUp = 16
+
+	// maxPassed limits the length of backlog.passed.
 	maxPassed = 1024
 
 	// DefaultQuotaMessages applies at a relay that does not tell its quota.
@@ -30,11 +33,18 @@ var (
 // A backlog estimates which letters a recipient has not read, so that senders can wait before the relay would refuse
 // their letters (spec native.md, "Flow control"). Receipts can be lost, so the estimate is used only to set the pace.
 // It is guarded by Outbox.mu.
+//
+// A count from the relay could not replace the estimate. A relay reports a letter as read before it deletes the letter, so
+// its count can include letters for which no further receipt will come, and senders would wait for them in vain.
 type backlog struct {
-	unread  []unreadLetter // oldest first
-	load    Load           // of unread
-	addedAt time.Time      // when the newest letter was added
-	handed  bool           // the newest letter is in a relay's send queue, which holds less than an inbox
+	// unread lists the letters that the relay has accepted and the recipient has not read, oldest first.
+	unread []unreadLetter
+	// load is the number and the size of the letters in unread.
+	load Load
+	// addedAt is when the newest letter was added.
+	addedAt time.Time
+	// handed is set if the newest letter is in a relay's send queue, which holds less than an inbox.
+	handed bool
 
 	// passed holds the most recent letters that a later letter has overtaken, as is usual in a pool. They no longer
 	// count as unread.
@@ -44,9 +54,13 @@ type backlog struct {
 	// It stays set until the recipient has nearly caught up.
 	uncounted bool
 
-	readAt       time.Time // when the recipient last read, or was first seen online; zero if neither on this connection
-	hasRead      bool      // the recipient has been seen reading
-	acknowledges bool      // the recipient is known not to be a legacy client
+	// readAt is when the recipient last read a letter, or was first seen online. It is zero if neither has happened
+	// on this connection.
+	readAt time.Time
+	// hasRead is set once the recipient has been seen reading.
+	hasRead bool
+	// acknowledges is set once the recipient is known not to be a legacy client.
+	acknowledges bool
 }
 
 type unreadLetter struct {
@@ -56,7 +70,7 @@ type unreadLetter struct {
 
 // add counts a letter that the relay has accepted.
 func (b *backlog) add(t transmission, s Status, quota Load) {
-	if !b.load.fitsSize(t.size, quota) { // the relay has accepted it anyway, so the estimate was too high
+	if !b.load.fitsSize(t.size, quota) { // the relay has accepted the letter anyway, so the estimate was too high
 		b.drop(len(b.unread))
 	}
 	b.unread = append(b.unread, unreadLetter{t.id, t.size})
@@ -122,9 +136,9 @@ func unreserved(quota Load) Load {
 	return Load{Messages: quota.Messages - 1 - quota.Messages/64, Bytes: quota.Bytes - quota.Bytes/8}
 }
 
-// limits returns two limits for the unread letters of a recipient that is reading. Up to together, letters are sent
-// without waiting for each other. Up to singly, they are sent one at a time, and beyond it they wait. together is
-// lower because a relay reports a letter as read before it deletes the letter.
+// limits returns two limits for the unread letters of a recipient that is reading. Below the first limit, letters are sent
+// without waiting for each other. Between the limits, they are sent one at a time. Beyond the second limit, they wait.
+// The first limit leaves a margin, because a relay reports a letter as read before it deletes the letter.
 func (b *backlog) limits(quota Load) (together, singly Load) {
 	together = Load{
 		Messages: quota.Messages - min(quota.Messages/4, relayWindow.Messages),
@@ -171,7 +185,8 @@ func (o *Outbox) NoteConsumed(to crypto.PublicKey, id [16]byte) {
 	if m != nil && m.lane.key.class == transient {
 		return
 	}
-	o.confirmAbandoned(id, Stored) // in case this is its first receipt
+	// If the message was abandoned, this may be its first receipt, and the backlog has to count the message first.
+	o.confirmAbandoned(id, Stored)
 	l := o.useLane(laneKey{to: to, class: letters})
 	defer o.leaveLane(l)
 	o.budget.credit(to, l.backlog.read(id, m != nil, o.quota), time.Now())

@@ -8,17 +8,21 @@ import (
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
-// The limits of a waitBudget (spec native.md, "Flow control").
+// These are the limits of a waitBudget (spec native.md, "Flow control").
 const (
+	// maxWaitForOne limits the wait for one recipient.
 	maxWaitForOne = 2 * time.Second
-	maxWaitForAll = 4 * time.Second        // because keys cost nothing
-	minWaitForOne = 100 * time.Millisecond // so that slow recipients cannot leave nothing for a fast one
+	// maxWaitForAll limits the wait for all recipients together, because one person can use any number of keys.
+	maxWaitForAll = 4 * time.Second
+	// minWaitForOne is granted to each recipient in any case, so that slow recipients cannot use up the time of a fast one.
+	minWaitForOne = 100 * time.Millisecond
 
 	// Reading makes up for waiting, so a recipient that reads at least this fast never runs out of time.
 	readLettersPerSecond = 200
 	readBytesPerSecond   = 4 << 20
 
-	recoveryFactor = 20 // the wait for all recipients is forgotten at this fraction of the clock's rate
+	// The total wait for all recipients shrinks by one second in every recoveryFactor seconds.
+	recoveryFactor = 20
 	debtLifetime   = 10 * time.Minute
 	maxDebtors     = 1024
 )
@@ -26,8 +30,10 @@ const (
 // A waitBudget limits how long handlers wait for recipients to read, since the letters of all other
 // senders wait meanwhile. It is guarded by Outbox.mu.
 type waitBudget struct {
-	debts   *ttlcache.Cache[crypto.PublicKey, time.Duration] // waiting that a recipient has not made up for
-	total   time.Duration                                    // the same for all recipients
+	// debts holds, for each recipient, the waiting time that it has not made up for by reading.
+	debts *ttlcache.Cache[crypto.PublicKey, time.Duration]
+	// total is the debt of all recipients together, as it was at the time totalAt.
+	total   time.Duration
 	totalAt time.Time
 }
 
@@ -35,8 +41,8 @@ func newWaitBudget() waitBudget {
 	return waitBudget{debts: ttlcache.New[crypto.PublicKey, time.Duration](maxDebtors)}
 }
 
-// left returns how much longer a handler may wait for a recipient. It can be negative. Without rounding,
-// the total's recovery would always leave a few nanoseconds.
+// left returns how much longer a handler may wait for a recipient. The result can be negative. It is rounded, because
+// the total recovers continuously, and a few nanoseconds would otherwise always be left.
 func (b *waitBudget) left(to crypto.PublicKey, now time.Time) time.Duration {
 	debt, _ := b.debts.Get(to, now)
 	return max(minWaitForOne-debt, min(maxWaitForOne-debt, maxWaitForAll-b.totalOn(now))).Truncate(time.Millisecond)
@@ -53,7 +59,7 @@ func (b *waitBudget) charge(to crypto.PublicKey, d time.Duration, now time.Time)
 	b.total, b.totalAt = min(b.totalOn(now)+d, maxWaitForAll), now
 }
 
-// credit records that a recipient has read letters. It repays a debt, but saves up nothing.
+// credit records that a recipient has read letters. Reading repays a debt, but earns no time beyond that.
 func (b *waitBudget) credit(to crypto.PublicKey, read Load, now time.Time) {
 	if debt, ok := b.debts.Get(to, now); ok {
 		earned := time.Duration(read.Messages)*time.Second/readLettersPerSecond + time.Duration(read.Bytes)*time.Second/readBytesPerSecond

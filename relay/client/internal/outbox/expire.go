@@ -8,8 +8,8 @@ import (
 // they erase the keys of old cards (spec native.md, "Sealing").
 const RetryTime = 7 * 24 * time.Hour
 
-// QuietTime is the longest that a relay with an inbox takes to report more than Handed, since it
-// stores a message that is unacknowledged for 10 s. Otherwise the recipient sends no acknowledgements.
+// QuietTime is how long a better receipt is expected after Handed. A relay with an inbox stores a message that has been
+// unacknowledged for 10 s, and reports that. If no report comes, the recipient is one that sends no acknowledgements.
 const QuietTime = 15 * time.Second
 
 // Expire fails expired messages, and releases unsealed ones that have been Handed for QuietTime.
@@ -23,7 +23,8 @@ func (o *Outbox) Expire() {
 			m, after := e.Value.(*Message), e.Next()
 			end, why := m.end()
 			switch {
-			case !end.After(now) && m.ready: // otherwise its record could be erased before it is written
+			// A message does not fail until it is ready, or its record could be erased before it is written.
+			case !end.After(now) && m.ready:
 				o.fail(m, why)
 			case m.isQuiet(now) && !m.lane.backlog.acknowledges && !m.isSealed() && o.cfg.Online():
 				o.release(m)

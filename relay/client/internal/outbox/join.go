@@ -21,7 +21,7 @@ type letterID struct {
 	id [16]byte
 }
 
-// NoteDiscarded records that a recipient has discarded a letter, which its repeats report with err.
+// NoteDiscarded records that a recipient has discarded a letter. Repeats of the letter then fail with err.
 func (o *Outbox) NoteDiscarded(to crypto.PublicKey, id [16]byte, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -33,8 +33,9 @@ func (o *Outbox) noteOutcome(id letterID, err error) {
 	o.outcomes.Put(id, err, time.Now().Add(outcomeTime))
 }
 
-// join deals with a Keyed message whose ID another one has. Once that has come as far as the caller wants to wait, m ends with
-// its receipt, and is never sent. If the other leaves the Outbox before that, m takes its place: handled is then false.
+// join handles a Keyed message that may repeat an earlier message with the same ID. The repeat waits until the first message
+// has the receipt that the repeat's caller wants. It then ends with that receipt, and is never sent. If there is no first
+// message, or it leaves the Outbox too early, handled is false, and the repeat is added like any other message.
 func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 	m := a.m
 	if err, ok := o.outcomes.Get(letterID{m.To, m.Frame.ID}, time.Now()); ok {
@@ -51,7 +52,7 @@ func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 	a.joins = first
 	isPending := first.stage != absent
 
-	// While a call is waiting for the first, it can still withdraw it.
+	// A call that is waiting for the first message can still withdraw that message.
 	willBeSent := isPending && first.ready && !first.isAwaited() && !first.isLate(time.Now())
 	hasArrived := o.hasReached(first, m.Until) && (isPending || first.isFinal())
 	switch {
@@ -62,7 +63,8 @@ func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 		return nil, true
 	case isPending:
 		return &obstacle{changed: first.changed.wait()}, true
-	case first.rejection != nil: // m was sealed before that, so it would fare no better
+	// The repeat was sealed before the recipient rejected the first message, so it would be rejected too.
+	case first.rejection != nil:
 		o.answer(m, first.rejection)
 		return nil, true
 	}
@@ -72,7 +74,8 @@ func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 
 // answer gives a result to a message that is never added.
 func (o *Outbox) answer(m *Message, err error) {
-	o.cfg.Queue.Add(m.item, drain.Kind{Awaited: m.Awaited}) // so that Flush reports a failure
+	// The message passes through the queue, so that Flush reports its failure.
+	o.cfg.Queue.Add(m.item, drain.Kind{Awaited: m.Awaited})
 	o.cfg.Queue.Done(m.item, err)
 	o.report(m, err)
 	o.erase(m)

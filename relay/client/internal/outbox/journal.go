@@ -7,8 +7,8 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// Restore loads the messages in a store's journal, and records later ones there. It must be called
-// before any other method, if at all.
+// Restore loads the messages in a store's journal, and records later ones there. If it is called,
+// it must be called before any other method.
 func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	journal, entries, err := s.OpenJournal(ctx)
 	if err != nil {
@@ -26,7 +26,8 @@ func (o *Outbox) Restore(ctx context.Context, s *store.Store) error {
 	return nil
 }
 
-// restore appends a message from the journal. Of two with one ID, the first wins, unless it has ended or was sealed again.
+// restore appends a message from the journal. If two messages have the same ID, the first is kept, unless it has expired
+// or the second is its resealed copy.
 func (o *Outbox) restore(m *Message) {
 	if first := o.find(m.Frame.ID); first != nil {
 		if end, _ := first.end(); end.After(time.Now()) && !m.isResealed() {

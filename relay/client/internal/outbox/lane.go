@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	unlimited = 1 << 30 // the window of a lane that has met no refusal
-	minSweep  = 1024    // lanes
+	// unlimited is the window of a lane that has met no refusal.
+	unlimited = 1 << 30
+	// minSweep is the number of lanes below which sweepLanes does nothing.
+	minSweep = 1024
 )
 
 // A class separates messages that go to the same destination, but must not wait for each other.
@@ -20,40 +22,55 @@ const (
 	letters class = iota
 	// Each resealed letter has its own lane, since replacing the unreadable copy may make the room that other letters wait for.
 	resealed
-	transient // publications, controls, and the parts of files, which have their own flow control
-	ephemeral // letters that are of no use later
+	// Publications, controls and the parts of files are transient. They have their own flow control.
+	transient
+	// Ephemeral letters are of no use later, so they are not sent again after a refusal.
+	ephemeral
 )
 
 // A laneKey identifies a lane. The messages with the same laneKey stay in order when one of them is sent again.
 type laneKey struct {
-	to    crypto.PublicKey
-	topic string // the topic, or the ID of a resealed letter
+	to crypto.PublicKey
+	// topic is the topic of a publication, or the ID of a resealed letter.
+	topic string
 	class class
 }
 
 // A lane holds back the messages with one laneKey that cannot be sent yet. It is guarded by Outbox.mu.
 type lane struct {
-	key    laneKey
-	users  int    // the messages and the waiting senders that refer to it
-	places uint64 // given out so far
+	key laneKey
+	// users counts the messages and the waiting senders that refer to the lane.
+	users int
+	// places counts the messages that were ever added to the lane. Each gets the next number as its place.
+	places uint64
 
-	open     Load      // the messages that have no receipt on this connection
-	inFlight int       // how many of the open messages were passed to the connection
-	window   int       // limits inFlight; it drops to one at a refusal, and grows by one with each receipt
-	held     list.List // of *Message, oldest first
-	isDue    bool      // it is in Outbox.due
+	// open counts the messages that have no receipt on this connection.
+	open Load
+	// inFlight is how many of the open messages were passed to the connection.
+	inFlight int
+	// window limits inFlight. It drops to one at a refusal, and grows by one with each receipt.
+	window int
+	// held lists each *Message that waits in the lane, oldest first.
+	held list.List
+	// isDue is set while the lane is in Outbox.due.
+	isDue bool
 
 	// The messages up to this place have waited through a whole outage, so they are not retried. Each still gets one
 	// attempt, because a policy may be refusing only some of them, on purpose.
 	lastChance uint64
 
-	unwritten list.List // of *Message, oldest first; see latewrite.go
+	// unwritten lists each *Message whose late write has not finished, oldest first; see latewrite.go.
+	unwritten list.List
 
 	setback setback
-	block   drain.Block // tells Flush and Close of the setback
-	backlog backlog     // only of class letters
+	// block tells Flush and Close of the setback.
+	block drain.Block
+	// backlog is used only in the lanes of class letters.
+	backlog backlog
 
-	turn    chan struct{} // see waiter; nil until a sender has to wait
+	// turn orders the senders that wait for the lane; see waiter. It is nil until a sender has to wait.
+	turn chan struct{}
+	// changed fires when a waiting sender may be able to go on.
 	changed event
 }
 
@@ -140,8 +157,8 @@ func (o *Outbox) nextHeld() *Message {
 	return nil
 }
 
-// sweepLanes deletes the unused lanes, with their backlogs, of recipients that have had no letter for a while. It
-// does so each time that the number of lanes has doubled.
+// sweepLanes deletes the lanes that have no users and have had no letter for a while. Their backlogs are forgotten.
+// It does this each time that the number of lanes has doubled.
 func (o *Outbox) sweepLanes() {
 	if len(o.lanes) < max(o.sweepAt, minSweep) {
 		return

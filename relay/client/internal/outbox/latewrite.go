@@ -20,12 +20,15 @@ const writeDelay = 100 * time.Millisecond
 
 // A lateWrite is the write of a letter that is sent before it is in the journal. It is guarded by Outbox.mu.
 type lateWrite struct {
-	timer     *time.Timer
-	element   *list.Element // in lane.unwritten; nil once the write has ended or is no longer needed
+	timer *time.Timer
+	// element is the letter's element in lane.unwritten. It is nil once the write has ended or is no longer needed.
+	element   *list.Element
 	isRunning bool
-	isErased  bool // the letter has ended, so its record must not stay
+	// isErased is set if the letter has ended, so that its record must not stay in the journal.
+	isErased bool
 
-	done chan struct{} // closed once err is set, or the write is no longer needed
+	// done is closed once err is set, or the write is no longer needed.
+	done chan struct{}
 	err  error
 }
 
@@ -98,7 +101,7 @@ func (o *Outbox) writeLate(m *Message) {
 		switch {
 		case w.isErased:
 			o.erase(m)
-		case m.stage == absent: // Close has left it to the next client
+		case m.stage == absent: // Close has left the letter to the next client
 		case err != nil:
 			o.fail(m, err)
 		case o.hasReached(m, m.Until):

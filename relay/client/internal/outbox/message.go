@@ -30,21 +30,32 @@ type Receipt struct {
 // A Message is a frame and the state of its delivery. The caller sets the exported fields before
 // Enqueue, and must not change them afterwards.
 type Message struct {
-	To      crypto.PublicKey
-	Topic   string // or room, of a publication
-	Frame   frame.Brep
-	Made    time.Time
-	Until   Status // the receipt to wait for
-	Awaited bool   // the result goes to Await instead of Config.Settled
+	To crypto.PublicKey
+	// Topic is the topic or the room of a publication.
+	Topic string
+	Frame frame.Brep
+	Made  time.Time
+	// Until is the receipt to wait for.
+	Until Status
+	// Awaited is set if the result goes to Await instead of Config.Settled.
+	Awaited bool
 
-	Deadline   time.Time // from which it is not sent, or zero
-	Keyed      bool      // another message may have the same ID; see join.go
-	Transient  bool      // a control or a part of a file, whose sender does not outlive the client
-	StoreFirst bool      // the relay is asked to store it, although it is Transient
-	AboutGroup bool      // the client sends it by itself, and must not wait for one member
-	Expendable bool      // Stored is final for it, even from a relay that is not durable
-	MemoryOnly bool      // it is of no use once the client has ended, so the journal does not get it
-	Original   *Original // nil if it cannot be sealed again
+	// Deadline is the time from which the message is no longer sent. Zero means that it has no deadline.
+	Deadline time.Time
+	// Keyed is set if another message may have the same ID; see join.go.
+	Keyed bool
+	// Transient marks a control or a part of a file. What sends such a message ends when the client ends.
+	Transient bool
+	// StoreFirst asks the relay to store the message, although it is Transient.
+	StoreFirst bool
+	// AboutGroup marks a letter that the client itself sends to a group's members. It must not wait for any one member.
+	AboutGroup bool
+	// Expendable makes Stored the final receipt, even from a relay that is not durable.
+	Expendable bool
+	// MemoryOnly keeps the message out of the journal, because it is of no use once the client has ended.
+	MemoryOnly bool
+	// Original is nil if the message cannot be sealed again.
+	Original *Original
 
 	outcome
 	progress
@@ -52,9 +63,12 @@ type Message struct {
 
 // An outcome is what the sender of a message is told. It is guarded by Outbox.mu until settled is closed.
 type outcome struct {
-	first   *Message      // if it was sealed again: the message that gets the result
-	item    *drain.Item   // in Config.Queue until the relay has accepted it
-	settled chan struct{} // closed once status and err are set
+	// first is set if the message was sealed again. It is the message that the sender knows, and that gets the result.
+	first *Message
+	// item stands for the message in Config.Queue until the relay has accepted the message.
+	item *drain.Item
+	// settled is closed once status and err are set.
+	settled chan struct{}
 	status  Status
 	err     error
 }
@@ -63,11 +77,15 @@ func newOutcome() outcome { return outcome{item: new(drain.Item), settled: make(
 
 // progress records how far a message has come. It is guarded by Outbox.mu.
 type progress struct {
-	number uint64     // in the journal, or zero
-	ready  bool       // it may be sent: the journal has it, or does not need it first
-	late   *lateWrite // nil unless it is sent before it is written; constant once the message is added
+	// number is the message's number in the journal, or zero if it has none.
+	number uint64
+	// ready is set once the message may be sent, because it is in the journal or need not be written first.
+	ready bool
+	// late is nil unless the message is sent before it is written. It does not change once the message has been added.
+	late *lateWrite
 
-	erased <-chan struct{} // see Journal.Erase; nil until that is called
+	// erased is the result of Journal.Erase, and nil until that is called.
+	erased <-chan struct{}
 
 	// A message is on trial if the lanes were too full to hold it. Enqueue then waits for its first receipt.
 	onTrial bool
@@ -75,21 +93,32 @@ type progress struct {
 	// The message was sealed again while its earlier frame was in flight, so its first receipt may refer to that frame.
 	followsOwnCopy bool
 
-	lane          *lane
-	place         uint64 // in the order of its lane
-	stage         stage
-	heldAt        *list.Element // in lane.held
-	refusal       refusal
-	sentAt        time.Time // when it was last passed to a connection
-	transmissions int       // how many transmissions may have arrived, including an earlier client's
+	lane *lane
+	// place is the message's position in the order of its lane.
+	place uint64
+	stage stage
+	// heldAt is the message's element in lane.held, while the message is held.
+	heldAt  *list.Element
+	refusal refusal
+	// sentAt is when the message was last passed to a connection.
+	sentAt time.Time
+	// transmissions counts the transmissions that may have arrived, including one by an earlier client.
+	transmissions int
 
-	best      Status    // the highest receipt
-	online    bool      // a receipt has said that the recipient is connected
-	safe      bool      // it is stored by a durable relay, or read
-	quietAt   time.Time // when to stop expecting more than Handed; zero means never
-	reported  bool      // there is a result
-	rejection error     // why its recipient has not read it, according to a notice; may be nil
-	changed   event     // fires when the message is recorded, is held, gets a receipt or ends
+	// best is the highest receipt so far.
+	best Status
+	// online is set if a receipt has said that the recipient is connected.
+	online bool
+	// safe is set once a durable relay has stored the message, or its recipient has read it.
+	safe bool
+	// quietAt is when to stop expecting a better receipt than Handed. Zero means never.
+	quietAt time.Time
+	// reported is set once the message has a result.
+	reported bool
+	// rejection is set if the recipient has sent a notice that says why it has not read the message.
+	rejection error
+	// changed fires when the message is recorded, is held, gets a receipt or ends.
+	changed event
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.
@@ -135,8 +164,8 @@ func (m *Message) laneKey() laneKey {
 // isAwaited reports whether a call would return the failure of m.
 func (m *Message) isAwaited() bool { return (m.Awaited || m.onTrial) && !m.reported }
 
-// hasCaller reports whether the application is waiting for the result, and can decide what to do about a refusal. It does not
-// see single parts of a file.
+// hasCaller reports whether the application is waiting for the result, and can decide what to do about a refusal. That is
+// never so for a part of a file, since the application sees only the result of the whole file.
 func (m *Message) hasCaller() bool { return m.Awaited && !m.reported && !m.Transient }
 
 // isFinal reports whether there is no better receipt to wait for.
@@ -161,8 +190,8 @@ func (m *Message) mayRepeat() bool {
 
 func (m *Message) isLate(now time.Time) bool { return !m.Deadline.IsZero() && !m.Deadline.After(now) }
 
-// end returns when m fails, and why. A letter that the relay has, and whose success is reported, outlasts its deadline:
-// it may be in a handler, and otherwise the recipient will say that it was late.
+// end returns when m fails, and why. A letter does not fail at its deadline if the relay has it and its success has been
+// reported. A handler may be working on the letter, and otherwise the recipient will say that it was late.
 func (m *Message) end() (time.Time, error) {
 	expiry := m.Made.Add(RetryTime)
 	if m.Deadline.IsZero() || m.Deadline.After(expiry) || m.stage == kept && m.reported {

@@ -30,7 +30,7 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// Errors that package client exports and documents.
+// Package client exports and documents these errors.
 var (
 	ErrExpired   = errors.New("client: no receipt for 7 days")
 	ErrDeadline  = errors.New("client: the deadline of the letter has passed")
@@ -78,45 +78,63 @@ type Config struct {
 
 // An Outbox is safe for concurrent use. Unexported methods that do not lock mu require it.
 type Outbox struct {
-	cfg     Config
-	journal *store.Journal // may be nil
-	work    chan struct{}  // with a capacity of one; signaled when Next may have something
-	turn    chan struct{}  // see waiter
+	cfg Config
+	// journal is nil unless Restore has been called.
+	journal *store.Journal
+	// work is signaled when Next may have a message to return. It has a capacity of one.
+	work chan struct{}
+	// turn orders the senders that wait for room in the Outbox; see waiter.
+	turn chan struct{}
 
-	writers sync.WaitGroup // the late writes that are running
+	// writers counts the late writes that are running.
+	writers sync.WaitGroup
 
-	life context.Context // cancelled by Close, with its error as the cause
+	// life is cancelled by Close, whose error becomes the cause.
+	life context.Context
 	end  context.CancelCauseFunc
 
-	mu     sync.Mutex
-	all    list.List // of *Message, oldest first
-	byID   map[[16]byte]*list.Element
-	unsent *list.Element // the oldest queued message, or nil
+	mu sync.Mutex
 
-	pending, inFlight, held, kept Load  // pending counts both the queued messages and those in flight
-	room                          event // fires when one of these loads has shrunk
+	// all lists every *Message in the Outbox, oldest first, and byID finds them in that list.
+	all  list.List
+	byID map[[16]byte]*list.Element
+	// unsent is the oldest queued message, or nil.
+	unsent *list.Element
 
-	lanes   map[laneKey]*lane
-	due     []*lane // the lanes that may have a held message to send
-	sweepAt int     // the number of lanes at which idle ones are forgotten
+	// These loads count the messages in each stage. pending counts both the queued messages and those in flight.
+	pending, inFlight, held, kept Load
+	// room fires when one of these loads has shrunk.
+	room event
 
-	// These are about the current connection.
+	lanes map[laneKey]*lane
+	// due lists the lanes that may have a held message to send.
+	due []*lane
+	// sweepAt is the number of lanes at which the idle ones are next deleted.
+	sweepAt int
+
+	// The fields of this group describe the current connection.
 	isConnected bool
-	durable     bool // the relay's inbox survives a restart
-	quota       Load
-	share       share
-	abandoned   *ttlcache.Cache[[16]byte, transmission] // of the messages that have ended in flight
-	budget      waitBudget
+	// durable is set if the relay's inbox survives a restart.
+	durable bool
+	quota   Load
+	share   share
+	// abandoned remembers the messages that have ended in flight, until their receipts arrive.
+	abandoned *ttlcache.Cache[[16]byte, transmission]
+	budget    waitBudget
 
-	unread   originals
-	outcomes *ttlcache.Cache[letterID, error] // see join.go
-	timer    *time.Timer                      // runs Expire
-	expiry   time.Time                        // when the timer fires, or zero
-	results  []result                         // to be reported after unlocking
-	notes    []func()                         // to be called then
+	unread originals
+	// outcomes remembers which letters were recently read or discarded; see join.go.
+	outcomes *ttlcache.Cache[letterID, error]
+	// timer runs Expire.
+	timer *time.Timer
+	// expiry is when the timer fires, or zero if it is not running.
+	expiry time.Time
+	// update reports the results and calls the notes after it has unlocked mu.
+	results []result
+	notes   []func()
 }
 
-// A result is the outcome of a message. Any but the first revokes a success.
+// A result is the outcome of a message. If a message has a second result, that is a failure which revokes its success.
 type result struct {
 	m              *Message
 	first, awaited bool
@@ -216,7 +234,8 @@ func (o *Outbox) Close(err error, revoke bool) {
 type Report struct {
 	Best            Status
 	RecipientOnline bool
-	Refusal         error // the latest refusal in the message's lane, while the lane has a setback
+	// Refusal is the latest refusal in the message's lane. It is nil unless the lane has a setback.
+	Refusal error
 }
 
 // Each calls f for each message, oldest first. f must not use the Outbox.
@@ -233,7 +252,8 @@ func (o *Outbox) Each(f func(*Message, Report)) {
 // release ends a message with the receipt that it has.
 func (o *Outbox) release(m *Message) {
 	if m.best == Read {
-		o.unread.remove(m.Frame.ID) // removes the entry from an earlier send of the same letter
+		// An earlier send of the same letter may have left its original behind.
+		o.unread.remove(m.Frame.ID)
 	} else if m.Original != nil {
 		o.unread.add(m.Original, o.cfg.MaxKept)
 	}
@@ -253,7 +273,7 @@ func (o *Outbox) fail(m *Message, err error) {
 	o.remove(m)
 }
 
-// report gives a message its result. After the first, only failures are reported.
+// report gives a message its result. Once a message has a result, only a failure is reported.
 func (o *Outbox) report(m *Message, err error) {
 	if m.reported && (err == nil || err == ErrCancelled) {
 		return

@@ -60,7 +60,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 // hasReached reports whether m has had the receipt that a sender wants. If a relay reports Handed for a letter that
 // it was asked to store, it has no durable inbox for the letter. Handed then counts as the result.
 func (o *Outbox) hasReached(m *Message, wanted Status) bool {
-	if m.isUnwritten() && !m.safe { // a crash could still lose it
+	if m.isUnwritten() && !m.safe { // a crash could still lose the letter
 		return false
 	}
 	if wanted == Stored && m.isLetter() && m.AsksToStore(o.durable) {

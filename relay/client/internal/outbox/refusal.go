@@ -21,16 +21,22 @@ type refusal uint8
 const (
 	notRefused refusal = iota
 	refused
-	outOfTurn // on this connection, only because an earlier message was refused
+	// outOfTurn means that the relay refused the message on this connection, but only because it had refused an earlier one.
+	outOfTurn
 )
 
 // A setback is the state of a lane from a refusal until the relay accepts one of its messages. It is guarded by Outbox.mu.
 type setback struct {
-	err      error       // the latest refusal; nil if there is no setback
-	since    time.Time   // of the first refusal, or of the latest progress or reconnect
-	attempts int         // since then
-	pause    *time.Timer // nil unless the lane waits for its next attempt
-	stalled  bool        // the lane has lacked room for stallTime
+	// err is the latest refusal, or nil if there is no setback.
+	err error
+	// since is the time of the first refusal. It moves forward when the recipient makes room, and at a reconnect.
+	since time.Time
+	// attempts counts the pauses since the first refusal, or since the recipient last made room.
+	attempts int
+	// pause is nil unless the lane is waiting for its next attempt.
+	pause *time.Timer
+	// stalled is set once the lane has lacked room for stallTime.
+	stalled bool
 }
 
 func lacksRoom(err error) bool { return errors.Is(err, cause.ErrQuota) }
@@ -53,7 +59,8 @@ func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 		switch retried := since.Add(o.cfg.LetterRetry); {
 		case class == transient, class == ephemeral:
 			return time.Time{}
-		case m.stage == kept && m.best == Stored && !m.followsOwnCopy: // it was evicted, and sending it again would evict another
+		case m.stage == kept && m.best == Stored && !m.followsOwnCopy:
+			// The letter was evicted, and sending it again would evict another.
 			return time.Time{}
 		case m.hasCaller(), retried.Before(reading):
 			return reading
@@ -64,7 +71,8 @@ func (o *Outbox) giveUpAt(m *Message, err error, since time.Time) time.Time {
 	switch {
 	case !errors.Is(err, cause.ErrTemporary), class == ephemeral, m.hasCaller():
 		return time.Time{}
-	case class == transient && m.reported: // its result is reported, so no caller would send it again; retry it like a letter
+	case class == transient && m.reported:
+		// The message's result has been reported, so no caller would send it again. It is retried like a letter.
 	case m.place <= m.lane.lastChance:
 		return time.Time{}
 	case class == transient:
@@ -79,7 +87,7 @@ func (o *Outbox) Refuse(id [16]byte, err error) {
 		if m := o.find(id); m != nil {
 			o.refuse(m, err)
 		} else if lacksRoom(err) {
-			o.revokeStored(id, err) // it was evicted
+			o.revokeStored(id, err) // the relay has evicted a letter that it had stored
 		}
 	})
 }
@@ -136,7 +144,7 @@ func (o *Outbox) holdRefused(m *Message, how refusal) {
 	m.followsOwnCopy = false
 	m.quietAt = time.Time{}
 	m.lane.window = 1
-	o.track(m) // it may have been handed to a session that has ended
+	o.track(m) // the message may have been handed to a session that has ended
 	o.setStage(m, held)
 }
 
@@ -164,7 +172,8 @@ func (o *Outbox) endSetback(l *lane) {
 // lane would stall, so that there is an attempt just before either.
 func (o *Outbox) pauseLane(l *lane, giveUp time.Time) {
 	s := &l.setback
-	if s.pause != nil { // several messages were on their way together
+	// If several messages were in flight together, the first refusal has already begun the pause.
+	if s.pause != nil {
 		return
 	}
 	delay := min(retry.OutageBackoff.Delay(s.attempts), time.Until(giveUp))

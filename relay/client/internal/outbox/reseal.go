@@ -23,9 +23,10 @@ type Original struct {
 	Resealed bool
 }
 
-// originals holds those of the latest messages that have left the outbox unread.
+// originals holds the Original of each message that has recently left the outbox unread.
 type originals struct {
-	order list.List // of *Original, oldest first
+	// order lists each *Original, oldest first.
+	order list.List
 	byID  map[[16]byte]*list.Element
 	bytes int
 }
@@ -73,8 +74,8 @@ func (o *Outbox) IsResealedTo(to crypto.PublicKey, id [16]byte, card *crypto.Car
 	return m.isResealed() && err == nil && sealed.KeyID == card.KeyID()
 }
 
-// Unconfirmed returns nil unless a resealed message has no receipt yet, and may still be lost. The channel is closed when
-// that may have changed.
+// Unconfirmed returns a channel if a resealed message has no receipt yet and may still be lost, and otherwise nil. The
+// channel is closed when the message's state changes.
 func (o *Outbox) Unconfirmed(id [16]byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -134,8 +135,10 @@ func (o *Outbox) swap(m *Message) bool {
 		m.reported = old.reported
 		m.best = old.best
 		m.followsOwnCopy = old.stage == inFlight || old.followsOwnCopy
-		m.item, old.item = old.item, m.item // so that Flush goes on waiting
-		old.onTrial = false                 // the old copy has reached its recipient
+		// The new copy takes over the item in the queue, so that Flush goes on waiting.
+		m.item, old.item = old.item, m.item
+		// The old copy has reached its recipient, so its trial is over.
+		old.onTrial = false
 		o.remove(old)
 	case o.unread.remove(m.Frame.ID):
 		m.Until = Stored

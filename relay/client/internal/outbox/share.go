@@ -15,13 +15,15 @@ const (
 // filled the queues of a slow link would delay the records behind them until their channels time out.
 // So the share grows while receipts are prompt, and shrinks otherwise.
 type share struct {
-	extra   int // beyond minShare
+	// extra is the number of bytes that the share has beyond minShare.
+	extra   int
 	fastest time.Duration
 }
 
 func (s *share) bytes() int { return minShare + s.extra }
 
-// confirmed adjusts the share after size of the bytes in flight got a receipt.
+// confirmed adjusts the share after a receipt. size is the size of the confirmed message, inFlight is the size of all messages
+// that were in flight, and took is how long the receipt took.
 func (s *share) confirmed(size, inFlight int, took time.Duration) {
 	if s.fastest == 0 || took < s.fastest {
 		s.fastest = max(took, 1)

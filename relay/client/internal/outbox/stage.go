@@ -4,11 +4,11 @@ package outbox
 type stage uint8
 
 const (
-	absent   stage = iota // not in the Outbox
-	queued                // waiting to be sent
-	held                  // waiting in its lane, where it delays no other recipient
-	inFlight              // passed to the connection
-	kept                  // it has a receipt, and a better one is expected
+	absent   stage = iota // The message is not in the Outbox.
+	queued                // It is waiting to be sent.
+	held                  // It is waiting in its lane, where it delays no other recipient.
+	inFlight              // It has been passed to the connection.
+	kept                  // It has a receipt, and a better one is expected.
 )
 
 // setStage is the only way to change the stage of a message, and the counters and lists that depend on it.

@@ -76,7 +76,7 @@ func (o *Outbox) MaySend(m *Message) (ok bool) {
 		case m.isLate(time.Now()):
 			m.transmissions--
 			o.fail(m, ErrDeadline)
-		case l.held.Len() > 0 && l.firstHeld().place < m.place: // that one was refused in the meantime
+		case l.held.Len() > 0 && l.firstHeld().place < m.place: // an earlier message was refused in the meantime
 			m.transmissions--
 			o.setStage(m, held)
 		default:
@@ -97,7 +97,7 @@ func (o *Outbox) MayBeDuplicate(m *Message) bool {
 	return m.best == Stored && !m.lane.backlog.acknowledges
 }
 
-// Rewind queues all messages for a new connection. durable says whether its relay is.
+// Rewind queues all messages for a new connection. durable says whether the new relay's inbox survives a restart.
 func (o *Outbox) Rewind(durable bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

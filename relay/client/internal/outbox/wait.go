@@ -27,12 +27,15 @@ func (e *event) fire() {
 // An obstacle is what a sender has to wait for.
 type obstacle struct {
 	changed <-chan struct{}
-	until   time.Time // when the obstacle goes away by itself, or zero
-	noRoom  error     // the refusal, if the recipient has to make room; handlers wait only a limited time for room
-	turns   int       // how many of the waiter's turns a sender must hold to watch the obstacle
+	// until is when the obstacle goes away by itself, or zero if it does not.
+	until time.Time
+	// noRoom is the relay's refusal, if the recipient has to make room. Handlers wait only a limited time for that.
+	noRoom error
+	// turns is how many of the waiter's turns a sender must hold before it may watch the obstacle.
+	turns int
 }
 
-// The values of obstacle.turns.
+// These are the values of obstacle.turns.
 const (
 	laneOnly      = 1
 	laneAndOutbox = 2
@@ -44,9 +47,12 @@ type waiter struct {
 	outbox *Outbox
 	ctx    context.Context
 	m      *Message
-	late   <-chan time.Time // may be nil
+	// late fires at the message's deadline. It is nil if the wait has no deadline.
+	late <-chan time.Time
 
-	turns [laneAndOutbox]chan struct{} // each has a capacity of one, and is full while a sender holds the turn
+	// turns holds the turns of the lane and of the Outbox. Each has a capacity of one, and is full while a sender holds it.
+	turns [laneAndOutbox]chan struct{}
+	// taken is how many of the turns this waiter holds.
 	taken int
 }
 
@@ -64,7 +70,8 @@ func (o *Outbox) waitToAdd(ctx context.Context, a *admission) error {
 		if blocked == nil {
 			return err
 		}
-		if a.inHandler || a.m.AboutGroup { // these may be able to proceed while the senders in the queue cannot
+		// These senders do not queue for a turn, since they may be able to proceed while the senders in the queue cannot.
+		if a.inHandler || a.m.AboutGroup {
 			blocked.turns = 0
 		}
 		w.keepTurns(blocked.turns)
