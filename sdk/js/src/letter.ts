@@ -23,7 +23,8 @@ export interface JSONBody {
 
 /** A file that fits in one message. Use `Client.sendFile` for larger ones. */
 export interface FileBody {
-  name: string; // without a directory
+  /** The file's name, which must not contain a directory. */
+  name: string;
   bytes: Uint8Array;
 }
 
@@ -144,8 +145,10 @@ export interface Opened {
   content: Content;
   protection: Protection;
   suite?: Suite;
-  deadline?: number; // in ms since 1970
-  token?: Bytes; // see Unsealed
+  /** The deadline is in ms since 1970. */
+  deadline?: number;
+  /** This is the receipt token; see Unsealed. */
+  token?: Bytes;
 }
 
 /** Opens and verifies a frame for which isLetter holds. The result shares nothing with it. */

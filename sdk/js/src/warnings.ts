@@ -22,7 +22,8 @@ export interface Warning {
 /** Reports the beginning and the end of a long time without a relay. */
 export class OfflineWarning {
   private since: number | undefined;
-  private cause: SottoError | undefined; // set once it has been reported
+  /** This is set once the outage has been reported. */
+  private cause: SottoError | undefined;
 
   constructor(private readonly warn: (warning: Warning) => void) {}
 

@@ -7,7 +7,8 @@ import { Flag, type Frame, newFrame, Type } from '../wire/frame.js';
 import { ackToSign, encodeAck } from '../wire/payload.js';
 
 const together = 64;
-const patience = 5; // ms in which others may come
+/** An acknowledgement waits so many ms for others, with which it can be sent together. */
+const patience = 5;
 
 const sealedMarker = utf8('seal');
 

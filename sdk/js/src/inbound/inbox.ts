@@ -34,8 +34,10 @@ export type Outcome = 'take' | 'skip' | 'discard';
 
 /** A letter that the relay has delivered. */
 export interface Delivery {
-  key: string; // what repeats have in common; '' for none
-  frame: Frame; // the header only
+  /** A letter and its repeats have the same key. It is empty if repeats cannot be recognized. */
+  key: string;
+  /** Only the frame's header is kept. */
+  frame: Frame;
   /** The letter has waited at the relay. */
   waited?: boolean;
   /** Answers the relay. A skipped letter may be taken or discarded later. */
@@ -63,13 +65,18 @@ export interface Delivery {
 export type Opening = Opened | 'discard' | { notice: Promise<boolean> } | undefined;
 
 interface Arrival extends Delivery {
-  session: Session; // where it came, the last time
+  /** This is the session in which the letter last arrived. */
+  session: Session;
   attempt: number;
-  copies: number; // how often the session's window holds it
-  mayRepeat: boolean; // its key is written in a batch
-  token?: Bytes; // the receipt token, which acknowledges the letter in place of a signature
+  /** This counts the copies of the letter in the session's window. */
+  copies: number;
+  /** The letter may be repeated after a crash, so its key is written in a batch with others. */
+  mayRepeat: boolean;
+  /** The receipt token acknowledges the letter in place of a signature. */
+  token?: Bytes;
   outcome?: Outcome;
-  returned?: boolean; // the relay took it back with the primary role while it was being handled
+  /** The relay has taken the letter back, together with the primary role, while the letter was being handled. */
+  returned?: boolean;
 }
 
 export interface InboxOptions {
@@ -95,11 +102,13 @@ export interface InboxOptions {
 
 export class Inbox {
   private readonly unread = new Map<string, Arrival>();
-  private waiting = 0; // letters, with those that have no key
+  /** This counts the waiting letters, including those that have no key. */
+  private waiting = 0;
   private waitingBytes = 0;
   private places = 0;
   private readonly lanes = new InboxLanes((jobs) => this.nextOf(jobs));
-  private readonly attempts = new Map<string, number>(); // by key, since a standby client drops its letters with each connection
+  /** Attempts are counted by the letter's key, since a standby client drops its letters with each connection. */
+  private readonly attempts = new Map<string, number>();
   readonly ahead = new LookAhead<Arrival>({
     isWanted: () => this.options.looksAhead(),
     isCrowded: () => this.options.crowding() !== undefined,
@@ -146,7 +155,8 @@ export class Inbox {
     if (opened === undefined) return acks.skip(frame, session);
     if (opened === 'discard') {
       await acks.add(unsigned(frame), session);
-      return acks.flush(); // at once, since a copy that is sealed again has the same id
+      // The answer is sent at once, since a copy that is sealed again has the same id.
+      return acks.flush();
     }
     if ('notice' in opened) return this.discardAfter(opened.notice, this.arrival('', frame, session));
     this.queue(this.arrival(isRepeatable(opened) ? '' : key, frame, session), opened);
@@ -159,7 +169,7 @@ export class Inbox {
     if (frame.waited) a.waited = true;
     if (a.session !== session || a.returned) {
       a.returned = false;
-      a.session = session; // acknowledged there, when it is taken
+      a.session = session; // the letter will be acknowledged in the new session
       a.copies = 0;
     } else if (a.copies > 0 && (frame.type !== Type.sealed || equal(frame.signature, a.frame.signature))) {
       // The relay holds it twice, and one hold is left to each.
@@ -337,7 +347,8 @@ export class Inbox {
     const answered = notice.then(async (mayDelete) => {
       if (!mayDelete) return this.skip(a);
       await this.acknowledge(a, unsigned(a.frame));
-      this.options.acks.flush(); // at once, since the notice may make the sender send another copy with the same id
+      // The answer is sent at once, since the notice may make the sender send another copy with the same id.
+      this.options.acks.flush();
     });
     this.track(answered).catch((err: unknown) => this.options.onError(asError(err)));
   }
@@ -421,7 +432,8 @@ function laneOf(f: Frame, { content }: Opened): string {
     case ContentType.fileControl:
       return 'files';
     case ContentType.notice:
-      return `notice ${hex(f.sender)}${hex(f.id)}`; // each may wait for a receipt
+      // Each notice has its own lane, since handling it may wait for a receipt.
+      return `notice ${hex(f.sender)}${hex(f.id)}`;
   }
   return 'application';
 }

@@ -19,7 +19,8 @@ export interface Job {
 /** One sender's letters in one lane, while the first waits for a retry. */
 interface Pause {
   jobs: Job[];
-  timers: Set<ReturnType<typeof setTimeout>>; // several if the letters were being handled at the same time
+  /** There are several timers if several letters were being handled at the same time. */
+  timers: Set<ReturnType<typeof setTimeout>>;
 }
 
 /**
@@ -58,7 +59,8 @@ export class InboxLanes {
     const name = pauseName(job);
     const pause: Pause = this.pauses.get(name) ?? { jobs: [], timers: new Set() };
     this.pauses.set(name, pause);
-    this.add(job); // first, because the relay stores skipped letters in the order of skipping
+    // This letter is added first, because the relay stores skipped letters in the order in which they were skipped.
+    this.add(job);
     for (const other of this.lanes.get(job.lane)?.splice(0) ?? []) this.add(other);
     const timer = setTimeout(() => {
       pause.timers.delete(timer);

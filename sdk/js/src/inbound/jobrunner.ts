@@ -153,7 +153,8 @@ export class JobRunner {
   /** Deletes a letter at the relay, without having the relay remember it as a finished job. */
   private async remove({ frame, session }: PoolJob): Promise<void> {
     await this.options.acks.add(unsigned(frame), session);
-    this.options.acks.flush(); // at once, since a copy that is sealed again has the same id
+    // The answer is sent at once, since a copy that is sealed again has the same id.
+    this.options.acks.flush();
   }
 }
 

@@ -30,9 +30,12 @@ export interface LookAheadOptions<T> {
 export class LookAhead<T> {
   /** The letters that have left the window, and are still unread. */
   readonly skipped = { count: 0, bytes: 0 };
-  private readonly outside = new Map<T, number>(); // with their sizes
-  private readonly window = new Map<T, Waiting>(); // the oldest first
-  private bytes = 0; // in the window
+  /** This maps the letters that have left the window to their sizes. */
+  private readonly outside = new Map<T, number>();
+  /** These letters are in the relay's window, oldest first. */
+  private readonly window = new Map<T, Waiting>();
+  /** This is the size of the letters in the window. */
+  private bytes = 0;
   private uploads = 0;
   private warned = false;
   private timer: ReturnType<typeof setTimeout> | undefined;

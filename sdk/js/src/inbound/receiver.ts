@@ -282,7 +282,8 @@ export class Receiver {
       const result = await this.callListeners(letter, handling);
       if (result === 'late') return await this.discardLate(delivery, letter);
       if (result === 'closed') {
-        delivery.retryAfter = 0; // so that it is not answered, and the next client gets it
+        // The letter is left unanswered, so that the next client gets it.
+        delivery.retryAfter = 0;
         delivery.isUnhandled = true;
         return;
       }

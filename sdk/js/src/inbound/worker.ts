@@ -28,11 +28,14 @@ export interface WorkerOptions {
 
 export class Worker {
   private session: Session | undefined;
-  private asked = 0; // the number of jobs that this session takes
+  /** This is how many jobs at a time the session has asked for. */
+  private asked = 0;
   private announced = new Recent<string, JobInfo>(maxJobs);
   private readonly waiting: PoolJob[] = [];
-  private readonly aside = new Set<PoolJob>(); // this session's unanswered letters that no listener gets
-  private readonly running = new Map<string, PoolJob>(); // by name; some may be from earlier sessions
+  /** These are the session's unanswered letters that are not passed to a listener. */
+  private readonly aside = new Set<PoolJob>();
+  /** The running jobs are listed by name. Some may be from earlier sessions. */
+  private readonly running = new Map<string, PoolJob>();
 
   constructor(private readonly options: WorkerOptions) {}
 
@@ -120,7 +123,8 @@ export class Worker {
     if (job.session === this.session) this.aside.add(job);
     await handled;
     this.aside.delete(job);
-    this.update(); // before the answer, or the relay would hand over a job for which there is no place
+    // This must come before the answer, or the relay would hand over a job for which there is no place.
+    this.update();
   }
 }
 

@@ -22,7 +22,8 @@ export class Admission {
   quota: Load = { messages: 1000, bytes: 32 << 20 };
   private budget = new WaitBudget();
   private connection: AbortSignal | undefined;
-  private readonly limited = new Set<Lane<Pending>>(); // the lanes for which limitHeld is running
+  /** These are the lanes for which limitHeld is running. */
+  private readonly limited = new Set<Lane<Pending>>();
 
   constructor(private readonly outbox: Outbox) {}
 

@@ -31,10 +31,13 @@ export class Backlog {
   acknowledges = false;
   /** Until when the recipient can be expected to make room, or 0 if it has not been seen on this connection. */
   readingUntil = 0;
-  private readonly unread: { id: string; size: number }[] = []; // oldest first
-  private bytes = 0; // of unread
+  /** The relay has accepted these letters, and the recipient has not read them. The oldest is first. */
+  private readonly unread: { id: string; size: number }[] = [];
+  /** This is the size of the unread letters. */
+  private bytes = 0;
   private addedAt = 0;
-  private wasHanded = false; // the newest letter is in a relay's queue, which holds less than an inbox
+  /** Whether the newest letter is in a relay's queue, which holds less than an inbox. */
+  private wasHanded = false;
   private hasRead = false;
 
   /** Whether other letters share the inbox, so that it may become full unexpectedly, and may have room again at any moment. */

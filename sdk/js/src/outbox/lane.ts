@@ -9,12 +9,17 @@ const checkInterval = 1000;
 
 /** The state of a lane from a refusal until the relay accepts one of its messages. */
 export interface Setback {
-  refusal: SottoError; // the latest
+  /** This is the latest refusal. */
+  refusal: SottoError;
   lacksRoom: boolean;
-  since: number; // the time of the first refusal, or of the latest progress or reconnect
-  attempts: number; // since then
-  pause?: ReturnType<typeof setTimeout>; // until the next attempt
-  isStalled: boolean; // the lane has lacked room for so long that nobody waits for it
+  /** This is the time of the first refusal. It moves forward when the recipient makes room, and at a reconnect. */
+  since: number;
+  /** This counts the pauses since the first refusal, or since the recipient last made room. */
+  attempts: number;
+  /** This timer is set while the lane waits for its next attempt. */
+  pause?: ReturnType<typeof setTimeout>;
+  /** Whether the lane has lacked room for so long that nobody waits for it. */
+  isStalled: boolean;
 }
 
 export class Lane<Message extends { place: number; wasRefused?: boolean }> {

@@ -47,16 +47,24 @@ export class Outbox {
   readonly schedule = new Schedule(() => this.wakeNext());
   private readonly store: OutboxStore<Pending>;
   private readonly writes: Writes;
-  private readonly isNode = builtinModule('node:fs') !== undefined; // a page may be closed at any moment, so it always writes
-  private isAtDurableRelay = false; // the client is connected, and its relay is durable
-  private readonly all = new Map<string, Pending>(); // by id in hex, oldest first
-  private readonly done = new Map<string, Pending>(); // have come far enough, and may come further
-  private readonly doneOrder = new Line<Pending>(); // oldest first
-  private readonly resealable = new Line<Sealing>(); // of messages in done, oldest first
+  /** Only Node.js postpones writes. A page may be closed at any moment, so it always writes a letter before sending it. */
+  private readonly isNode = builtinModule('node:fs') !== undefined;
+  /** Whether the client is connected to a durable relay. */
+  private isAtDurableRelay = false;
+  /** The pending messages are listed by their ids in hex, oldest first. */
+  private readonly all = new Map<string, Pending>();
+  /** These messages have had the receipt that their senders wanted, and may still get a better one. */
+  private readonly done = new Map<string, Pending>();
+  /** This holds the messages in `done`, oldest first. */
+  private readonly doneOrder = new Line<Pending>();
+  /** This holds what is needed to seal the messages in `done` again, oldest first. */
+  private readonly resealable = new Line<Sealing>();
   private resealableBytes = 0;
-  private readonly waiters = new Line<Waiter>(); // oldest first
+  /** The waiting senders are in the order of their calls. */
+  private readonly waiters = new Line<Waiter>();
   private loaded: Promise<void> | undefined;
-  private error: SottoError | undefined; // nothing is taken any more
+  /** Once this is set, the outbox accepts no more messages. */
+  private error: SottoError | undefined;
 
   /** Messages are kept under names that begin with prefix. */
   constructor(

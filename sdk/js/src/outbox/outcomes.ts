@@ -5,14 +5,16 @@
 import { type Bytes, hex } from '../util/bytes.js';
 import type { SottoError } from '../errors.js';
 
-const outcomeTime = 120_000; // ms
+/** An outcome is remembered for so many ms. */
+const outcomeTime = 120_000;
 const maxOutcomes = 4096;
 
 /** Why a letter was discarded, or that it was read. */
 type Outcome = SottoError | 'read';
 
 export class Outcomes {
-  private readonly recent = new Map<string, { outcome: Outcome; expires: number }>(); // by recipient and id, oldest first
+  /** The outcomes are listed by recipient and id, oldest first. */
+  private readonly recent = new Map<string, { outcome: Outcome; expires: number }>();
 
   note(to: string, id: Bytes, outcome: Outcome): void {
     const name = to + hex(id);

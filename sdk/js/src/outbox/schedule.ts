@@ -7,7 +7,8 @@ import { Lane } from './lane.js';
 import { Line } from '../util/line.js';
 import { laneName, type Pending, sizeOf, type Stage } from './message.js';
 
-const minSweep = 1024; // lanes
+/** Idle lanes are not deleted while there are fewer lanes than this. */
+const minSweep = 1024;
 
 export class Schedule {
   /** The messages that count against the option `pending`, with the size of their payloads. */
@@ -15,11 +16,14 @@ export class Schedule {
   /** The held messages, which have a limit of their own. */
   readonly held: Load = { messages: 0, bytes: 0 };
   readonly lanes = new Map<string, Lane<Pending>>();
-  private readonly queued = new Line<Pending>(); // in the order of sending
-  private readonly due = new Line<Lane<Pending>>(); // the lanes whose first held message may be sent
+  /** The queued messages are in the order in which they will be sent. */
+  private readonly queued = new Line<Pending>();
+  /** In these lanes, the first held message may be sent. */
+  private readonly due = new Line<Lane<Pending>>();
   private places = 0;
   private sweepAt = minSweep;
-  private wake: (() => void) | undefined; // called when there is something to send
+  /** This is called when there is something to send. */
+  private wake: (() => void) | undefined;
   /** Called with each message that becomes held. */
   onHeld: ((p: Pending) => void) | undefined;
 

@@ -29,9 +29,12 @@ interface Queue {
 export class SendQueues {
   private readonly turns = new Turns();
   private readonly queues = new Map<string, Queue>();
-  private readonly listeners = new Set<ListenerCall>(); // the running calls, of which a pool's worker can have several
-  private readonly unfollowed = new Set<ListenerCall>(); // the running calls that `context` does not follow
-  private calling: ListenerCall | undefined; // the call that has not reached its first await
+  /** These are the running calls of listeners. A pool's worker can have several. */
+  private readonly listeners = new Set<ListenerCall>();
+  /** These are the running calls that `context` does not follow. */
+  private readonly unfollowed = new Set<ListenerCall>();
+  /** This is the call that has not reached its first await, if there is one. */
+  private calling: ListenerCall | undefined;
   // It follows a listener across awaits where the platform can. That slows all promises in older
   // versions of Node, so it is made only once a queue is long or a letter has had to wait.
   private context: AsyncLocalStorage | undefined;

@@ -23,7 +23,8 @@ import { refusal } from '../session/refusal.js';
 import type { Answer, Requests } from '../session/requests.js';
 import type { Session } from '../session/session.js';
 
-export const maxBuffered = 1 << 20; // in the socket
+/** Sending pauses while the socket's buffer holds more bytes than this. */
+export const maxBuffered = 1 << 20;
 
 /**
  * A relay stores a message that is unacknowledged for 10 s. So if a message has only the receipt `handed` after this many ms, its
@@ -44,7 +45,8 @@ export interface TransmitterOptions {
 }
 
 export class Transmitter {
-  private askLimit = false; // a relay has closed a connection with too-large
+  /** Once a relay has closed a connection with `too-large`, the client asks for the limit before it sends. */
+  private askLimit = false;
   private setCapabilities: ((answer: Answer) => void) | undefined;
   /** The unsealed letters whose only receipt is `handed`, with the time of that receipt; oldest first. */
   private readonly handed = new Map<Pending, number>();
@@ -151,7 +153,8 @@ export class Transmitter {
     // This receipt is not verified here, since it only sets the pace and may cause a lookup.
     if (r.status === ReceiptStatus.acknowledged) {
       const recipient = hex(r.recipient!);
-      this.abandoned.confirm(id, false, admission.quota); // in case this is its first receipt
+      // If the message was abandoned, this may be its first receipt, and the backlog has to count the message first.
+      this.abandoned.confirm(id, false, admission.quota);
       admission.consumed(recipient, id);
       this.options.contacts.heardFrom(recipient);
     }
@@ -180,7 +183,7 @@ export class Transmitter {
   private async isProven(recipient: Bytes, id: Bytes, proof: Bytes): Promise<boolean> {
     const { identity, letterKeys } = this.options;
     const token = await letterKeys.tokens.derive(recipient, id);
-    const isToken = isZero(proof.map((byte, i) => byte ^ (token[i] ?? 0))); // in constant time
+    const isToken = isZero(proof.map((byte, i) => byte ^ (token[i] ?? 0))); // the comparison takes constant time
     return isToken || isSigned(recipient, ackToSign(identity.public, id), proof);
   }
 

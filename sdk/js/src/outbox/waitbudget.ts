@@ -7,9 +7,12 @@ import { untilAborted } from '../util/abort.js';
 
 // All times are in ms.
 const maxWaitForOne = 2000;
-const maxWaitForAll = 4000; // because keys cost nothing
-const minWaitForOne = 100; // so that slow recipients cannot leave nothing for a fast one
-const recoveryFactor = 20; // the wait for all recipients is forgotten at this fraction of the clock's rate
+/** The wait for all recipients together is limited too, because one person can use any number of keys. */
+const maxWaitForAll = 4000;
+/** Each recipient gets this much in any case, so that slow recipients cannot use up the time of a fast one. */
+const minWaitForOne = 100;
+/** The total wait for all recipients shrinks by one second in every so many seconds. */
+const recoveryFactor = 20;
 const debtLifetime = 600_000;
 const maxDebtors = 1024;
 
@@ -48,8 +51,10 @@ export async function within(ms: number, p: Promise<void>, signal?: AbortSignal)
 }
 
 export class WaitBudget {
-  private readonly debts = new Map<string, { ms: number; at: number }>(); // waiting that a recipient has not made up for, oldest first
-  private total = 0; // the same for all recipients
+  /** A debt is the waiting time that a recipient has not made up for by reading. The oldest debt is first. */
+  private readonly debts = new Map<string, { ms: number; at: number }>();
+  /** This is the debt of all recipients together. */
+  private total = 0;
   private totalAt = 0;
 
   /** Waits for a change, at the recipient's expense while the call runs. Returns false at once if no time is left. */

@@ -13,8 +13,10 @@ const writeDelay = 100;
 type Timer = ReturnType<typeof setTimeout>;
 
 export class Writes {
-  private readonly postponed = new Map<string, Map<Pending, Timer>>(); // by recipient, oldest first
-  private readonly running = new Map<string, Promise<void>>(); // by recipient; resolves when all its writes have ended
+  /** The postponed writes are listed by recipient, oldest first. */
+  private readonly postponed = new Map<string, Map<Pending, Timer>>();
+  /** Each recipient's promise resolves when all writes of its letters have ended. */
+  private readonly running = new Map<string, Promise<void>>();
 
   /** `onFailure` gets each message that the storage has failed to write. */
   constructor(private readonly store: OutboxStore<Pending>, private readonly onFailure: (p: Pending, err: unknown) => void) {}
