@@ -63,6 +63,7 @@ func (p *brepPeer) handshake(id *crypto.Identity) error {
 	}
 	p.relay = challenge.Sender
 	relay, nonce, role := p.relay[:], make([]byte, 32), []byte{0}
+	copy(nonce, challenge.Payload[:8]) // the relay's protocol number, so that any release can be measured
 	p.write(&frame.Brep{
 		Type:      frame.TypeHandshake,
 		Signature: id.Sign(slices.Concat([]byte("sotto handshake v2 client\x00"), relay, challenge.Payload, nonce, p.key[:], role)),

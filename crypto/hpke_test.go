@@ -43,7 +43,8 @@ func TestSealAgreesWithHPKE(t *testing.T) {
 func TestSealInFIPSMode(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
-	cmd := exec.Command(self, "-test.run=^(TestSealAgreesWithHPKE|TestVerifyEdges|TestSealedVectors|TestSharedEncapsulation)$")
+	const tests = "SealAgreesWithHPKE|VerifyEdges|SealedVectors|LettersWithASharedEncapsulationOpen|LetterKeyVectors"
+	cmd := exec.Command(self, "-test.run=^Test("+tests+")$")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=on")
 	out, err := cmd.CombinedOutput()
 	assert.NoError(t, err, "%s", out)

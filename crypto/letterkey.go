@@ -46,7 +46,7 @@ func deriveLetterKey(secret [32]byte, sender PublicKey, head []byte) (aead ciphe
 		aead, err = cipher.NewGCM(block)
 	}
 	if err != nil {
-		panic(err) // only in FIPS 140 mode, which has no letter keys
+		panic(err) // only in FIPS 140-only mode, which has no letter keys
 	}
 	return aead, keys[32:]
 }

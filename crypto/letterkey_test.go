@@ -26,7 +26,7 @@ type correspondence struct {
 
 func newCorrespondence(t testing.TB) *correspondence {
 	if fips140.Enabled() {
-		t.Skip("FIPS 140 mode has no letter keys")
+		t.Skip("FIPS 140 mode seals without letter keys")
 	}
 	c := &correspondence{from: identity(t, bytes.Repeat([]byte{1}, 32))}
 	c.letters = NewLetterKeys(c.from, func() time.Time { return time.Now().Add(c.jump) })
@@ -199,7 +199,6 @@ func FuzzLetterKeys(f *testing.F) {
 }
 
 func TestLetterKeyVectors(t *testing.T) {
-	newCorrespondence(t) // for FIPS 140 mode
 	type letterKeyCase struct {
 		sealedCase
 		Card, Token hexBytes

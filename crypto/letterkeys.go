@@ -42,8 +42,8 @@ func NewLetterKeys(from *Identity, now func() time.Time) *LetterKeys {
 	}
 }
 
-// Seal is like [Seal] with the card's key of [SuiteXWing], but adds the letter's [ReceiptToken]. Use it only if the
-// recipient has said that it opens such letters. In FIPS 140 mode, it is the same as Seal.
+// Seal is like [Seal] with the card's key of [SuiteXWing], but adds the letter's [ReceiptToken]. In FIPS 140 mode,
+// it is the same as Seal.
 func (l *LetterKeys) Seal(to *Card, id [16]byte, c Content) (payload []byte, sig [64]byte, err error) {
 	if to.xwing.peer == nil {
 		return Seal(l.from, to.xwing, id, c)

@@ -155,7 +155,7 @@ func NewOpenKey(owner PublicKey, suite Suite, id KeyID, private []byte) (*OpenKe
 		return nil, ErrMalformed
 	}
 	name := keyName{owner, suite, id}
-	if suite == SuiteXWing && !fips140.Enabled() {
+	if suite == SuiteXWing && !fips140.Enforced() {
 		return newXWingOpenKey(name, private)
 	}
 	key, err := suite.privateKey(private)

@@ -94,9 +94,6 @@ const (
 	TypeWork Type = 0x3B
 )
 
-// FeatureDeadlines is listed in the capabilities of a relay that knows TypeLifetime.
-const FeatureDeadlines = "deadlines"
-
 // The form of a brep message says whether its flags and id are those of an extended session, as on a
 // link between relays, or those that a legacy peer sent (spec brep.md, "Byte for byte"). Forms are
 // stored with messages, so their numbers must not change.

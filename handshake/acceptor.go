@@ -63,7 +63,7 @@ type Acceptor struct {
 
 // NewAcceptor returns an Acceptor for one connection. It fails only if cfg.Rand fails.
 func NewAcceptor(cfg *AcceptorConfig) (*Acceptor, error) {
-	c, err := newRandom(cfg.Rand)
+	c, err := newNumbered(cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +119,9 @@ func (a *Acceptor) Receive(f *frame.Brep) (reply *frame.Brep, err error) {
 func (a *Acceptor) receiveClient(f *frame.Brep) (*frame.Brep, error) {
 	x, err := openAnswer(f, a.cfg.Identity.Public(), a.challenge, RoleClient)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkNumber(x.nonce, "client"); err != nil {
 		return nil, err
 	}
 	if !a.cfg.RequestToken || f.Flags&frame.FlagLoginToken == 0 {
@@ -203,6 +206,9 @@ func (a *Acceptor) receiveChallenge(f *frame.Brep) (*frame.Brep, error) {
 	}
 	if a.cfg.AdmitRelay == nil || !a.cfg.AdmitRelay(relay) {
 		return nil, refuse(frame.CodeDenied, "no link with this relay")
+	}
+	if err := checkNumber(c, "relay"); err != nil {
+		return nil, err
 	}
 	a.link = x
 	return x.answer(a.cfg.Identity), nil

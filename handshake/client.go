@@ -99,6 +99,9 @@ func (c *Client) receiveChallenge(f *frame.Brep) (*frame.Brep, error) {
 	if err := checkExpected(c.cfg.Expect, relay); err != nil {
 		return nil, err
 	}
+	if err := checkNumber(random, "relay"); err != nil {
+		return nil, err
+	}
 	x, err := newExchange(c.cfg.Identity, c.cfg.Rand, relay, random, RoleClient)
 	if err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ type Dialler struct {
 
 // NewDialler returns a Dialler for one connection. It fails only if cfg.Rand fails.
 func NewDialler(cfg *DiallerConfig) (*Dialler, error) {
-	c, err := newRandom(cfg.Rand)
+	c, err := newNumbered(cfg.Rand)
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +83,9 @@ func (d *Dialler) receiveChallenge(f *frame.Brep) (*frame.Brep, error) {
 		return nil, refuse(frame.CodeDenied, "our own challenge came back")
 	}
 	if err := checkExpected(d.cfg.Expect, relay); err != nil {
+		return nil, err
+	}
+	if err := checkNumber(c, "relay"); err != nil {
 		return nil, err
 	}
 	x, err := newExchange(d.cfg.Identity, d.cfg.Rand, relay, c, RoleDialler)

@@ -4,6 +4,9 @@
 // It does not encrypt or authenticate the frames that follow. Run the connection over TLS, or
 // sign and seal each payload with package crypto.
 //
+// Both ends must be built with releases of sotto that have the same protocol number. Otherwise the handshake fails, with an
+// error that says which end to upgrade. Handshake v1 has no such number.
+//
 // Each end of a connection is a state machine:
 //
 //   - An [Acceptor] is the server, called the relay here, that accepted the connection.

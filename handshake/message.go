@@ -14,7 +14,7 @@ import (
 
 // The messages of the handshake are payloads of HANDSHAKE frames (spec brep.md).
 //
-//	challenge        random 32; sender K_r, or zero from a legacy relay; signature zero
+//	challenge        32 bytes; sender K_r, or zero from a legacy relay; signature zero
 //	answer, v1       challenge 32; sender client key; signature over the payload
 //	answer, v2       challenge 32 ‖ nonce 32 ‖ K_r 32 ‖ role u8; sender client key; signature over
 //	                 label.HandshakeClient ‖ K_r ‖ challenge ‖ nonce ‖ client key ‖ role
@@ -48,21 +48,9 @@ const FeatureDurable uint32 = 1 << 0
 // and got one.
 const FeatureSecondary uint32 = 1 << 1
 
-// FeatureMeshCards is a feature bit of the confirmation: the relay exchanges cards with other
-// relays (spec mesh.md, "Cards").
-const FeatureMeshCards uint32 = 1 << 2
-
-// FeatureMeshChannels is a feature bit of the confirmation: the relay carries channel frames to and
-// from other relays (spec mesh.md, "Channels").
-const FeatureMeshChannels uint32 = 1 << 3
-
 // FeatureStandby is a feature bit of the confirmation: the client asked for a standby session and got
 // one. FeatureSecondary is then set too.
 const FeatureStandby uint32 = 1 << 4
-
-// FeatureMeshTimes is a feature bit of the confirmation: the relay keeps the time of mail that it fetches from
-// other relays (spec mesh.md, "The time of moved mail").
-const FeatureMeshTimes uint32 = 1 << 5
 
 // FeatureReceiptTokens is a feature bit of the confirmation: the client may acknowledge a letter with its token instead of
 // a signature (spec native.md, "Letter keys").
@@ -72,17 +60,10 @@ const FeatureReceiptTokens uint32 = 1 << 6
 // and got one.
 const FeatureWorker uint32 = 1 << 7
 
-// FeatureMeshMail is a feature bit of the confirmation: the relay hands over and claims the mail of
-// clients without an attachment. If the relay is not durable, it confirms the mail of a durable relay
-// only after the mail has been read (spec mesh.md, "Mail follows its owner").
-const FeatureMeshMail uint32 = 1 << 8
-
-// A challenge is the 32 random bytes that start an exchange. It is public once
-// it has been sent.
+// A challenge is the 32 bytes that start an exchange; see numberMarker. It is public once it has been sent.
 type challenge [challengeSize]byte
 
-// newRandom fills a challenge or nonce from r, or from crypto/rand when r is
-// nil. There is no second source.
+// newRandom reads from r, or from crypto/rand if r is nil. There is no second source.
 func newRandom(r io.Reader) (b [32]byte, err error) {
 	if r == nil {
 		r = rand.Reader
@@ -124,7 +105,7 @@ func newExchange(id *crypto.Identity, random io.Reader, relay crypto.PublicKey, 
 	if relay.Check() != nil {
 		return nil, refuse(frame.CodeDenied, "the challenge comes with a weak key")
 	}
-	nonce, err := newRandom(random)
+	nonce, err := newNumbered(random)
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // weakKeys are encodings that no peer may have for a key.
@@ -202,7 +203,7 @@ func TestAcceptorRefusesOfRelay(t *testing.T) {
 func TestClientRefusesChallenge(t *testing.T) {
 	relay, id := testenv.NumberedIdentity(1).Public(), testenv.NumberedIdentity(2)
 	other := testenv.NumberedIdentity(3).Public()
-	challengeBy := func(key crypto.PublicKey) *frame.Brep { return (&challenge{7}).frame(key) }
+	challengeBy := func(key crypto.PublicKey) *frame.Brep { return someChallenge.frame(key) }
 	signed := challengeBy(relay)
 	signed.Signature[0] = 1
 	short := challengeBy(relay)
@@ -307,7 +308,7 @@ func TestClientRefusesConfirm(t *testing.T) {
 
 	t.Run("v2 after a v1 answer", func(t *testing.T) {
 		client := NewClient(&ClientConfig{Identity: id, AllowLegacy: true})
-		must(t, client, (&challenge{7}).frame(crypto.PublicKey{}))
+		must(t, client, someChallenge.frame(crypto.PublicKey{}))
 		_, err := client.Receive((&exchange{relay: relay.Public(), client: id.Public()}).confirm(relay, 0))
 		requireCode(t, frame.CodeMalformed, err)
 		_, ok := client.Relay()
@@ -324,11 +325,11 @@ func TestDiallerRefuses(t *testing.T) {
 		is    error
 		as    any
 	}{
-		"legacy relay":       {func(*Dialler) *frame.Brep { return (&challenge{7}).frame(crypto.PublicKey{}) }, ErrLegacyRelay, nil},
-		"ourselves":          {func(*Dialler) *frame.Brep { return (&challenge{7}).frame(id.Public()) }, ErrSelf, nil},
+		"legacy relay":       {func(*Dialler) *frame.Brep { return someChallenge.frame(crypto.PublicKey{}) }, ErrLegacyRelay, nil},
+		"ourselves":          {func(*Dialler) *frame.Brep { return someChallenge.frame(id.Public()) }, ErrSelf, nil},
 		"reflected":          {(*Dialler).Challenge, ErrSelf, nil},
 		"reflected, renamed": {func(d *Dialler) *frame.Brep { return d.challenge.frame(want) }, nil, nil},
-		"another key":        {func(*Dialler) *frame.Brep { return (&challenge{7}).frame(other.Public()) }, nil, new(*KeyMismatchError)},
+		"another key":        {func(*Dialler) *frame.Brep { return someChallenge.frame(other.Public()) }, nil, new(*KeyMismatchError)},
 	}
 	for name, c := range challenges {
 		t.Run(name, func(t *testing.T) {
@@ -344,13 +345,13 @@ func TestDiallerRefuses(t *testing.T) {
 			if c.as != nil {
 				assert.ErrorAs(t, err, c.as)
 			}
-			must(t, d, (&challenge{7}).frame(want))
+			must(t, d, someChallenge.frame(want))
 		})
 	}
 	for name, key := range weakKeys(t) {
 		t.Run("weak key: "+name, func(t *testing.T) {
 			d := newDialler(t, &DiallerConfig{Identity: id})
-			_, err := d.Receive((&challenge{7}).frame(key))
+			_, err := d.Receive(someChallenge.frame(key))
 			requireCode(t, frame.CodeDenied, err)
 		})
 	}

@@ -3,11 +3,12 @@ package handshake
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/vectors"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 type v2Vector struct {
@@ -77,7 +78,8 @@ func TestVectorsV1(t *testing.T) {
 	relay := testenv.NumberedIdentity(1)
 	for _, v := range vectors.Cases[vector](t, "brep_handshake_v1.json") {
 		id := identityFromSeed(t, vectors.Unhex(t, v.Seed))
-		a := newAcceptor(t, &AcceptorConfig{Identity: relay, Rand: random(vectors.Unhex(t, v.Challenge))})
+		a := newAcceptor(t, &AcceptorConfig{Identity: relay})
+		a.challenge = challenge(vectors.Unhex(t, v.Challenge))
 		c := NewClient(&ClientConfig{Identity: id, AllowLegacy: true})
 
 		first := clone(t, a.Challenge())

@@ -101,7 +101,7 @@ func TestCardFlagsAndErasure(t *testing.T) {
 		settle()
 		ann, bob := a.login(testenv.NumberedIdentity(1)), b.login(testenv.NumberedIdentity(2))
 		card := base64.StdEncoding.EncodeToString(newCard(t, bob.id, 1, time.Now()))
-		for _, flag := range []string{"", `,"stored_files":true,"letter_keys":true`, `,"stored_files":true`, ""} {
+		for _, flag := range []string{"", `,"stored_files":true`, ""} {
 			bob.request(`"t":"put_card","card":%q%s`, card, flag)
 			require.Contains(t, bob.response(), `"ok":true`)
 			assert.JSONEq(t, fmt.Sprintf(`{"req":1,"ok":true,"t":"get_card","card":%q%s}`, card, flag), ann.getCard(bob.id))
@@ -146,8 +146,7 @@ func TestFetchesFilesStaysAtItsRelay(t *testing.T) {
 func TestBadCardAnswers(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")
-		evil, honest := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureMeshCards), a.rogueWith(testenv.NumberedIdentity(152), handshake.FeatureMeshCards)
-		a.rogue(testenv.NumberedIdentity(153)) // an older relay, which never answers
+		evil, honest := a.rogueWith(testenv.NumberedIdentity(151), 0), a.rogueWith(testenv.NumberedIdentity(152), 0)
 		ann, bob := a.login(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
 		good, forged := newCard(t, bob, 5, time.Now()), newCard(t, bob, 9, time.Now())
 		forged[len(forged)-70] ^= 1

@@ -47,7 +47,7 @@ func (n *node) secondary(id *crypto.Identity) *client {
 // channelPeer links with a fake relay that claims to carry channels.
 func (n *node) channelPeer(id *crypto.Identity) *rogue {
 	defer synctest.Wait()
-	return n.rogueWith(id, handshake.FeatureDurable|handshake.FeatureMeshChannels)
+	return n.rogueWith(id, handshake.FeatureDurable)
 }
 
 // channelFrame returns a frame whose body begins with n.
@@ -289,32 +289,6 @@ func TestAttachedListenerIsPreferred(t *testing.T) {
 	})
 }
 
-// An older relay is sent no channel frames, and those that it takes for letters are refused.
-func TestRelayWithoutChannels(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
-		a, bob := w.start("a", ""), testenv.NumberedIdentity(2)
-		old, ann := a.rogue(testenv.NumberedIdentity(151)), a.attach(testenv.NumberedIdentity(1)).bind(1)
-		old.here(bob)
-		ann.gets(bounceOf(ann.open(bob), frame.CodeNotHere))
-		old.silent(frame.TypeEndpointQuery, 0)
-
-		f := channelFrame(frame.ChannelRecord, bob, 2, ann.id, 1, 0, 8)
-		f.ID, f.Flags = textID("letter"), frame.FlagStore
-		old.write(f)
-		receipt, err := linkframe.DecodeLinkReceipt(old.gets(frame.TypeReceipt).Payload)
-		require.NoError(t, err)
-		require.Equal(t, frame.CodeDenied, receipt.Code)
-
-		key := ann.id.Public()
-		old.say(frame.TypeMail, key[:])
-		old.gets(frame.TypeFetch)
-		old.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
-		old.gets(frame.TypeDone)
-		require.Empty(t, ann.hears(time.Second))
-		require.Zero(t, a.stored())
-	})
-}
-
 func TestChannelAllocationsAcrossALink(t *testing.T) {
 	if race.Enabled {
 		t.Skip("the race detector allocates")
@@ -347,5 +321,22 @@ func TestChannelAllocationsAcrossALink(t *testing.T) {
 			run()
 		}
 		require.Zero(t, testing.AllocsPerRun(1000, run))
+	})
+}
+
+func TestChannelFrameInFetchedMailIsDropped(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		a, bob := w.start("a", ""), testenv.NumberedIdentity(2)
+		r, ann := a.rogue(testenv.NumberedIdentity(151)), a.attach(testenv.NumberedIdentity(1)).bind(1)
+		f := channelFrame(frame.ChannelRecord, bob, 2, ann.id, 1, 0, 8)
+		f.ID, f.Flags = textID("letter"), frame.FlagStore
+
+		key := ann.id.Public()
+		r.say(frame.TypeMail, key[:])
+		r.gets(frame.TypeFetch)
+		r.say(frame.TypeEntry, (&linkframe.Entry{Number: 1, Frame: f.Append(nil)}).Append(nil))
+		r.gets(frame.TypeDone)
+		require.Empty(t, ann.hears(time.Second))
+		require.Zero(t, a.stored())
 	})
 }

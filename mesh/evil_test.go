@@ -153,11 +153,12 @@ func TestSealedNeedsAttachment(t *testing.T) {
 		f := r.gets(frame.TypeData)
 		r.receipt(&f, frame.ReceiptHandedOver, 0)
 		r.silent(frame.TypeSealed, time.Second)
-		alice.sealed(bob, "claim cached")
+		assert.ElementsMatch(t, []string{"clear:1", "behind it:4 internal"}, alice.hears(0), "it was out of turn at the inbox")
+		alice.sealed(bob, "behind it") // now that the claim is cached
 		claim()
 		r.silent(frame.TypeSealed, time.Minute)
-		assert.Equal(t, 2, a.stored())
-		assert.ElementsMatch(t, []string{"clear:1", "behind it:2", "claim cached:2"}, alice.hears(0))
+		assert.Equal(t, 1, a.stored())
+		assert.Equal(t, []string{"behind it:2"}, alice.hears(0))
 
 		carol := testenv.NumberedIdentity(3)
 		r.here(carol)

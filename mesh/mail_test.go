@@ -385,8 +385,8 @@ func TestMailOfStopped(t *testing.T) {
 	})
 }
 
-// A durable relay gives nothing to one that could lose it and does not borrow mail, and has senders
-// not take that one's word for durable.
+// A durable relay does not tell senders "stored" on the word of one that could lose the message, and keeps the mail that
+// such a relay has fetched but not confirmed.
 func TestNotDurable(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")
@@ -402,7 +402,7 @@ func TestNotDurable(t *testing.T) {
 		time.Sleep(time.Minute)
 		fetch := linkframe.Fetch{Attachment: crypto.Attach(testenv.NumberedIdentity(3), r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
 		r.say(frame.TypeFetch, fetch.Append(nil))
-		r.silent(frame.TypeEntry, time.Minute)
+		r.gets(frame.TypeEntry)
 		assert.Equal(t, 1, a.stored())
 	})
 }
@@ -494,6 +494,8 @@ func TestMailHiddenByOwners(t *testing.T) {
 		crowd := a.crowd()
 		bob := a.ownedBy(func(owners []crypto.PublicKey) bool { return !slices.Contains(owners, a.id.Public()) })
 		alice := a.attach(testenv.NumberedIdentity(250))
+		a.attach(bob).close() // or all linked relays would be told of his mail
+		time.Sleep(time.Minute)
 		alice.text(bob, "one")
 		time.Sleep(time.Minute)
 		assert.Equal(t, 1, a.stored())
@@ -514,27 +516,6 @@ func TestMailHiddenByOwners(t *testing.T) {
 		assert.Equal(t, key[:], there.gets(frame.TypeMail).Payload)
 		there.silent(frame.TypeData, time.Minute)
 		assert.Equal(t, 2, a.stored())
-	})
-}
-
-// Mail that must not go to where its owner is, since it could be lost there, does not keep
-// what is new from him.
-func TestNewPassesMail(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
-		a := w.start("a", "")
-		settle()
-		alice, bob := a.attach(testenv.NumberedIdentity(1)), testenv.NumberedIdentity(2)
-		alice.text(bob, "old")
-		time.Sleep(time.Minute)
-		r := a.rogueWith(testenv.NumberedIdentity(151), 0)
-		r.here(bob)
-		alice.text(bob, "new")
-		f := r.gets(frame.TypeData)
-		assert.Equal(t, "new", string(f.Payload[32:]))
-		r.receipt(&f, frame.ReceiptHandedOver, 0)
-		synctest.Wait()
-		assert.Equal(t, 1, a.stored())
-		w.balanced()
 	})
 }
 

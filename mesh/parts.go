@@ -96,9 +96,6 @@ func (p *parts) NewSession(l *peering.Link, port *relay.Port) peering.Session {
 // linkUp sends what has waited for a link with a relay.
 func (p *parts) linkUp(l *peering.Link, now time.Time) {
 	p.handoff.Receipts.LinkUp(l, now)
-	if !l.HasCards {
-		p.cards.Skip(l.Key, now)
-	}
 	p.handoff.Fetcher.LinkUp(l, now)
 	p.handoff.Router.LinkUp(l, now)
 	p.channels.LinkUp(l, now)

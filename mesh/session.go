@@ -36,7 +36,7 @@ func (s *session) Receive(ctx context.Context, k transport.Kind, msg []byte) err
 	}
 	now := time.Now()
 	s.link.Heard(now)
-	if f.IsChannel() && s.link.HasChannels {
+	if f.IsChannel() {
 		err = s.channels.HandleFrame(&f, msg, now)
 	} else {
 		err = s.receiveOther(ctx, f, msg, now)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestMessageDoesNotOvertakeASlowFailureOfThePolicy(t *testing.T) {
-	for delay, want := range map[time.Duration][]string{time.Second: {"three"}, 0: {"two", "three"}} {
+	for delay, want := range map[time.Duration][]string{time.Second: {"one"}, 0: {"two", "one"}} {
 		bubble(t, func(t *testing.T, w *world) {
 			b := w.start("b", "")
 			b.stop()
@@ -33,7 +33,7 @@ func TestMessageDoesNotOvertakeASlowFailureOfThePolicy(t *testing.T) {
 			alice.text(bob.id, "one")
 			alice.text(bob.id, "two")
 			require.Contains(t, alice.hears(5*time.Second), "one:4 internal")
-			alice.text(bob.id, "three")
+			alice.text(bob.id, "one")
 			require.Equal(t, want, bob.hears(time.Second))
 		})
 	}

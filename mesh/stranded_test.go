@@ -299,7 +299,7 @@ func TestLegacyClientReturnsToOpenClaim(t *testing.T) {
 func TestUnansweredClaimEnds(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a, id := w.start("a", ""), testenv.NumberedIdentity(2)
-		former := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable|handshake.FeatureMeshMail)
+		former := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable)
 		a.legacy(testenv.NumberedIdentity(1)).text(id, "stored")
 		settle()
 		former.say(frame.TypeClaim, (&linkframe.Claim{Client: id.Public(), First: true}).Append(nil))
@@ -318,7 +318,7 @@ func TestClaimGetsNoMailOfClientThatAttaches(t *testing.T) {
 		alice.text(bob, "attached before")
 		alice.sealed(carol, "sealed")
 		settle()
-		r := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable|handshake.FeatureMeshMail)
+		r := a.rogueWith(testenv.NumberedIdentity(151), handshake.FeatureDurable)
 		for _, key := range []crypto.PublicKey{bob.Public(), carol.Public()} {
 			r.say(frame.TypeClaim, (&linkframe.Claim{Client: key}).Append(nil))
 		}

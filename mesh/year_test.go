@@ -64,42 +64,6 @@ func TestLetterThatHasWaitedForAYearOpensAtAnotherRelay(t *testing.T) {
 	}
 }
 
-// A relay of 0536fc56 would give a letter a new time, and takes WAITED for a frame of an unknown type.
-func TestOldMailDoesNotMoveToARelayThatForgetsItsTime(t *testing.T) {
-	bubble(t, func(t *testing.T, w *world) {
-		a, bob := w.start("a", ""), testenv.NumberedIdentity(2)
-		a.attach(testenv.NumberedIdentity(1)).sealed(bob, "old")
-		time.Sleep(time.Minute)
-		a.pause(2 * 24 * time.Hour)
-		a.attach(testenv.NumberedIdentity(1)).sealed(bob, "recent")
-		time.Sleep(time.Minute)
-		a.pause(29 * 24 * time.Hour)
-
-		r := a.rogue(testenv.NumberedIdentity(152))
-		fetch := linkframe.Fetch{Attachment: crypto.Attach(bob, r.id.Public(), time.Now().Add(time.Hour)), Max: 10}
-		r.say(frame.TypeFetch, fetch.Append(nil))
-		time.Sleep(time.Second)
-		var moved [][16]byte
-		for len(r.in) > 0 {
-			f := <-r.in
-			require.NotEqual(t, frame.TypeWaited, f.Type)
-			if f.Type == frame.TypeEntry {
-				e, err := linkframe.DecodeEntry(f.Payload)
-				require.NoError(t, err)
-				inner, err := frame.DecodeBrep(e.Frame)
-				require.NoError(t, err)
-				moved = append(moved, inner.ID)
-				r.say(frame.TypeDone, linkframe.AppendEntryNumbers(nil, e.Number))
-			}
-		}
-		assert.Equal(t, [][16]byte{textID("recent")}, moved)
-		time.Sleep(time.Second)
-		count, _, err := a.store.Count(t.Context(), locate.AddressOf(bob.Public()))
-		require.NoError(t, err)
-		assert.Equal(t, 1, count, "the old one stays")
-	})
-}
-
 func TestTimeOfMovedMailAppliesToOneEntryAndIsNotInTheFuture(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		a := w.start("a", "")

@@ -91,8 +91,7 @@ func (p *Port) attach(c *Claim, moves bool, grant Grant) error {
 		Address: c.Address, Greeting: c.Greeting, Kind: c.Kind, Confirm: c.Confirm,
 		Rank: p.identity.id, Latest: c.Latest || moves, Weak: c.Weak, Strength: c.Strength,
 		Reject: c.InUse == Reject, Share: c.InUse == Share, Secondary: c.Secondary, Unproven: c.Unproven,
-		Standby:   standbyRank,
-		LocalOnly: p.isLocalOnly(),
+		Standby: standbyRank,
 	}
 	claim.Peer, _ = p.session.(pool.Peer)
 	if claim.Latest {

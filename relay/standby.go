@@ -13,8 +13,3 @@ func (p *Port) standbyRank(c *Claim) standby.Rank {
 func (e *portEvents) RoleChanged(primary bool) (notice []byte) {
 	return e.session.(standby.Session).RoleChanged(primary)
 }
-
-func (p *Port) isLocalOnly() bool {
-	s, ok := p.session.(standby.Session)
-	return ok && s.IsLocalOnly()
-}

@@ -15,12 +15,12 @@ import (
 	"github.com/sotto-relay/sotto/transport/ws"
 )
 
-// withoutRecords hides the feature for records in a relay's capabilities.
-type withoutRecords struct{ transport.Conn }
+// withoutNumber removes the protocol number from a relay's challenge.
+type withoutNumber struct{ transport.Conn }
 
-func (c withoutRecords) Read() (transport.Kind, []byte, error) {
+func (c withoutNumber) Read() (transport.Kind, []byte, error) {
 	kind, message, err := c.Conn.Read()
-	return kind, bytes.ReplaceAll(message, []byte(`,"records"`), []byte(`,"unknown"`)), err
+	return kind, bytes.Replace(message, []byte("sotto\x00"), []byte("random"), 1), err
 }
 
 func TestCommandsAtARelayThatIsTooOld(t *testing.T) {
@@ -29,7 +29,7 @@ func TestCommandsAtARelayThatIsTooOld(t *testing.T) {
 	dial := ws.Dialer(runRelay(t).url, nil)
 	dialOld := func(ctx context.Context) (transport.Conn, error) {
 		conn, err := dial(ctx)
-		return withoutRecords{conn}, err
+		return withoutNumber{conn}, err
 	}
 	_, key := person(t)
 	ctx, cancel := context.WithTimeout(t.Context(), wait)

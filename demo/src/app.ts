@@ -25,6 +25,7 @@ import { AllowedRelays, sameRelay } from './relays.js';
 import { GroupRequests } from './groups/requests.js';
 import { messageOf, shortKey } from './util/text.js';
 import { Tokens } from './tokens.js';
+import { allowReload, reloadOnce } from './util/upgrade.js';
 
 export type Link = 'connecting' | 'connected' | 'offline' | 'disconnected' | 'ended';
 
@@ -322,6 +323,7 @@ export class App {
     this.setLink('connecting');
     client.on('connected', (relay) => {
       this.relay = relay;
+      allowReload();
       if (this.pass?.isInUse) this.pass = undefined; // the relay knows the key from now on
       log.add(`connected to ${relay.url}${relay.firstContact ? ', for the first time' : ''}`);
       this.setLink('connected');
@@ -330,6 +332,7 @@ export class App {
     });
     client.on('disconnected', ({ error, retryIn }) => {
       if (client !== this.client || retryIn === Infinity || error.code === 'closed') return;
+      if (error.detail === 'client-too-old' && reloadOnce()) return;
       if (retryIn === undefined && this.tryPass(error)) return;
       log.add(`${error.message}${retryIn === undefined ? '' : `; next attempt in ${(retryIn / 1000).toFixed(1)} s`}`, true);
       this.setLink(retryIn === undefined ? 'ended' : 'offline', error);

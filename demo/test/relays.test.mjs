@@ -36,13 +36,45 @@ async function addRelay(address) {
   await click('Add and use');
 }
 
+/** Returns a setup for a context, in which the relay's challenge states a protocol number that is higher by `ahead()`. */
+const shiftingNumber = (ahead) => (context) => context.routeWebSocket(/brep/, (page) => {
+  let isChallenge = true;
+  page.connectToServer().onMessage((m) => {
+    if (isChallenge) m[120 + 7] += ahead();
+    isChallenge = false;
+    page.send(m);
+  });
+});
+
+test('a page reloads once if its relay is newer, and loses no draft', options, async (t) => {
+  let newerLogins = 0;
+  const ahead = () => (newerLogins-- > 0 ? 1 : 0);
+  const [cat, dan] = await Promise.all([Person.come(chromium, other, {}, shiftingNumber(ahead)), Person.come(chromium, other)]);
+  t.after(() => Promise.all([cat.context.close(), dan.context.close()]));
+  await dan.add(cat, 'Cat');
+  await cat.add(dan, 'Dan');
+  const draft = cat.page.getByLabel('Message', { exact: true });
+  await draft.fill('unfinished');
+  let loads = 0;
+  cat.page.on('load', () => loads++);
+
+  newerLogins = 1; // the reloaded page is as new as the relay
+  await cat.page.reload();
+  await dan.say('after the upgrade');
+  await cat.sees('after the upgrade');
+  assert.deepEqual([loads, await draft.inputValue()], [2, 'unfinished']);
+
+  newerLogins = Infinity; // the page comes from another relay, which is not upgraded
+  await cat.page.reload();
+  await cat.page.locator('#connection').getByText('This page is too old for the relay.').waitFor();
+  assert.equal(loads, 4);
+  assert.deepEqual(cat.faults, []);
+});
+
 test('a relay that is too old is named as such, and a message waits for its upgrade', options, async (t) => {
   let isOld = false;
-  const hideFeature = (context) => context.routeWebSocket(/brep/, (page) => {
-    const older = (m) => Buffer.from(m.toString('latin1').replace('"readers"', '"unknown"'), 'latin1');
-    page.connectToServer().onMessage((m) => page.send(isOld ? older(m) : m));
-  });
-  const [cat, dan] = await Promise.all([Person.come(chromium, other, {}, hideFeature), Person.come(chromium, other)]);
+  const setup = shiftingNumber(() => (isOld ? -1 : 0));
+  const [cat, dan] = await Promise.all([Person.come(chromium, other, {}, setup), Person.come(chromium, other)]);
   t.after(() => Promise.all([cat.context.close(), dan.context.close()]));
   await dan.add(cat, 'Cat');
   await cat.add(dan, 'Dan');

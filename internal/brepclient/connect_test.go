@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -74,7 +75,7 @@ func TestConnectFails(t *testing.T) {
 		{"silence", ClientOptions{HandshakeTimeout: time.Second}, func(*fakeRelay) {},
 			isA(context.DeadlineExceeded), 1000},
 		{"silence after the challenge", ClientOptions{}, func(r *fakeRelay) {
-			r.write(&frame.Brep{Type: frame.TypeHandshake, Sender: pin, Payload: make([]byte, 32)})
+			r.write(&frame.Brep{Type: frame.TypeHandshake, Sender: pin, Payload: numbered[:]})
 			r.read()
 		}, isA(context.DeadlineExceeded), 1000},
 	} {
@@ -115,3 +116,6 @@ func TestConnectTime(t *testing.T) {
 		})
 	}
 }
+
+// numbered is a challenge with the current protocol number.
+var numbered = [32]byte{'s', 'o', 't', 't', 'o', 0, 0, protocol.Number}

@@ -3,15 +3,12 @@
 package brepstore
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
-	"github.com/sotto-relay/sotto/internal/cardstore"
 )
 
 // Buckets of the state store. Each is keyed by the client's public key.
@@ -25,8 +22,15 @@ const (
 // ClockSkew is how far a client's clock may be ahead of a relay's.
 const ClockSkew = 10 * time.Minute
 
-// A CardRecord is what a relay knows about how to encrypt to a client.
-type CardRecord = cardstore.Record
+// A CardRecord is what a relay knows about how to encrypt to a client. The zero value means that nothing is known.
+type CardRecord struct {
+	Card        []byte // encoded; nil if there is none
+	StoredFiles bool   // the client that published Card can receive stored files
+	Legacy      bool   // there is no card, and the key has logged in only with handshake v1
+}
+
+// poolMarkSize is the size of the value that release 68a70bdd stored in StoredFilesBucket for a pool, which receives no files.
+const poolMarkSize = 8 + 8 + 1
 
 // LoadCard returns the record of a client. An expired card counts as none.
 func LoadCard(ctx context.Context, state inbox.State, client crypto.PublicKey) (r CardRecord, err error) {
@@ -38,13 +42,8 @@ func LoadCard(ctx context.Context, state inbox.State, client crypto.PublicKey) (
 	}
 	if len(value) > expirySize && !time.Unix(int64(binary.BigEndian.Uint64(value)), 0).Before(time.Now()) {
 		r.Card = value[expirySize:]
-		var mark []byte
-		mark, r.StoredFiles, err = state.Get(ctx, StoredFilesBucket, key)
-		if idEnd := expirySize + len(crypto.KeyID{}); len(mark) >= idEnd {
-			sum := sha256.Sum256(r.Card)
-			r.LetterKeys = bytes.Equal(mark[expirySize:idEnd], sum[:len(crypto.KeyID{})])
-			r.StoredFiles = len(mark) == idEnd
-		}
+		mark, isMarked, err := state.Get(ctx, StoredFilesBucket, key)
+		r.StoredFiles = isMarked && len(mark) != poolMarkSize
 		return r, err
 	}
 	if _, legacy, err := state.Get(ctx, LegacyBucket, key); !legacy || err != nil {

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/fips140"
 	"encoding/base64"
 	"errors"
 	"sync"
@@ -77,7 +76,7 @@ func (p *cardPublisher) publish(ctx context.Context) error {
 		case !isRefused(err, frame.CodeDenied):
 			return err
 		}
-		encoded, _, err := p.directory.GetCard(ctx, card.Identity())
+		encoded, err := p.directory.GetCard(ctx, card.Identity())
 		if err != nil {
 			return err
 		}
@@ -123,7 +122,7 @@ func (p *cardPublisher) keepValid(ctx context.Context) {
 // renewDerived publishes a derived card if one is due, and returns when to check again.
 func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _ error) {
 	var theirs *crypto.Card
-	encoded, _, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
 	if err == nil {
 		theirs, err = crypto.ParseCard(encoded)
 	}
@@ -143,7 +142,7 @@ func (p *cardPublisher) renewDerived(ctx context.Context) (wait time.Duration, _
 // makeReadable replaces the card at the relay with a derived one, if its keys are on another device. A session that does
 // not read letters does that only when it needs a group's key from another member.
 func (p *cardPublisher) makeReadable(ctx context.Context) error {
-	encoded, _, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
+	encoded, err := p.directory.GetCard(ctx, p.cfg.Identity.Public())
 	if err != nil {
 		return err
 	}
@@ -204,13 +203,10 @@ func (p *cardPublisher) keepPublished(ctx context.Context) {
 	}
 }
 
-// put stores a card at the relay. The relay ignores letter_keys while a standby session lacks the primary role.
+// put stores a card at the relay.
 func (p *cardPublisher) put(ctx context.Context, card *crypto.Card) error {
-	begin := `{"t":"put_card","stored_files":true,`
-	if p.cfg.readsLetters() && !fips140.Enabled() {
-		begin += `"letter_keys":true,`
-	}
-	_, err := p.requests.Do(ctx, withText(begin+`"card":`, base64.StdEncoding.EncodeToString(card.Bytes())))
+	const begin = `{"t":"put_card","stored_files":true,"card":`
+	_, err := p.requests.Do(ctx, withText(begin, base64.StdEncoding.EncodeToString(card.Bytes())))
 	return err
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -97,10 +96,6 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 	case <-c.link.online:
 		c.awaitReady(ctx)
 		c.awaitSharing(ctx)
-		if c.Err() == cause.ErrRelayTooOld {
-			<-c.done
-			return nil, c.Err()
-		}
 		return c, nil
 	case <-c.life.Done():
 		<-c.done
@@ -115,7 +110,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 func (c *Client) awaitReady(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cardPatience)
 	defer cancel()
-	_, _ = c.links.Link(ctx) // waits for the capabilities, which end the Client if the relay is too old
+	_, _ = c.links.Link(ctx) // waits for the capabilities
 	c.cards.awaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.cfg.Secondary {
 		c.groups.driver.CatchUp(ctx)
@@ -284,8 +279,8 @@ func (c *Client) Key() crypto.PublicKey { return c.cfg.Identity.Public() }
 // If the Client rejected the relay, it is or wraps a *handshake.Error,
 // a *handshake.KeyMismatchError or an error of Config.Trust. If the relay rejected the Client,
 // it is a *brepconn.RelayError whose Final method returns true, for example with
-// frame.CodeReplaced after a newer login with the same key. A Client also ends if its relay is
-// too old for it, with an error that says to upgrade the relay.
+// frame.CodeReplaced after a newer login with the same key. A Client also ends if its relay has
+// another protocol number, with a *handshake.Error that says which of the two to upgrade.
 func (c *Client) Err() error { return c.life.Reason() }
 
 // Done returns a channel that is closed when the Client has ended. Err then has the reason.

@@ -12,7 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -72,10 +71,7 @@ func (r *reconnector) run(ctx context.Context, template session) error {
 			// The token has expired, or its permissions have changed. The next login decides.
 			hasToken := r.cfg.Credential != nil || r.cfg.Token != ""
 			permanent = isPermanent(err) && !(hasToken && closedWith(err, frame.CodeNotAuthenticated))
-			if err == cause.ErrRelayTooOld {
-				r.connector.giveUp(err)
-				permanent = relays.hopeless()
-			} else if loop.Backoff.IsStable(result.Connected) {
+			if loop.Backoff.IsStable(result.Connected) {
 				relays.forgetFailures()
 			}
 		}

@@ -32,7 +32,6 @@ type connector struct {
 	cfg     *Config
 	relays  *relayList
 	stored  *store.Relays // nil unless the Store keeps the keys of relays
-	chosen  *destination  // the relay of the latest session, unless the session followed a redirect
 	warned  bool          // about an unencrypted connection
 	renewAt time.Time     // when to renew the latest token; zero means never
 	role    sessionRole   // that the relay has given the latest session
@@ -59,7 +58,6 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepcl
 	if err != nil {
 		return nil, err
 	}
-	c.chosen = nil
 	if redirect != nil {
 		session, err := c.login(ctx, redirect, credential)
 		if err != nil {
@@ -76,19 +74,17 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepcl
 		c.renewAt = time.Time{}
 	}
 	session, err := c.login(ctx, to, credential)
-	c.chosen = to
 	if to.refuses(err) {
-		c.giveUp(err)
+		c.giveUp(to, err)
 	} else {
 		to.hopeless = false
 	}
 	return session, err
 }
 
-// giveUp notes that the chosen relay has failed permanently.
-func (c *connector) giveUp(err error) {
-	to := c.chosen
-	if to == nil || to.hopeless {
+// giveUp notes that a relay has failed permanently.
+func (c *connector) giveUp(to *destination, err error) {
+	if to.hopeless {
 		return
 	}
 	to.hopeless = true

@@ -63,26 +63,25 @@ func (d *cardDirectory) UntilStalled(ctx context.Context) (context.Context, cont
 }
 
 // GetCard implements e2ee.Directory.
-func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) (card []byte, letterKeys bool, err error) {
+func (d *cardDirectory) GetCard(ctx context.Context, who crypto.PublicKey) ([]byte, error) {
 	r, err := d.lookUp(ctx, who)
 	switch {
 	case errors.Is(err, ErrLegacySession), isRefused(err, frame.CodeNotFound):
-		return nil, false, e2ee.ErrNoCard
+		return nil, e2ee.ErrNoCard
 	case err != nil:
-		return nil, false, err
+		return nil, err
 	}
 	answer := parseCardAnswer(r)
 	if answer.Legacy {
-		return nil, false, ErrLegacyRecipient
+		return nil, ErrLegacyRecipient
 	}
-	return answer.Card, answer.LetterKeys, nil
+	return answer.Card, nil
 }
 
 // A cardAnswer is the relay's answer to get_card.
 type cardAnswer struct {
 	Card        []byte `json:"card"`
 	StoredFiles bool   `json:"stored_files"`
-	LetterKeys  bool   `json:"letter_keys"`
 	Legacy      bool   `json:"legacy"`
 }
 

@@ -69,10 +69,9 @@ var (
 var ErrOutcomeUnknown = cause.ErrOutcomeUnknown
 
 // ErrUnreadable means that the recipient of an authentic message cannot open it, usually because it was sealed to a
-// card whose keys are in a Store that was lost or is on another machine, or because a device of release 0536fc56 has
-// taken over from a device of a newer release. The message stays at the relay for a Client that has the keys. The
-// recipient sees the error in Trace.Dropped. The sender's Client seals the message again if it still has the content;
-// otherwise Send, Trace.Settled or Trace.Revoked reports the error.
+// card whose keys are in a Store that was lost or is on another machine. The message stays at the relay for a Client that
+// has the keys. The recipient sees the error in Trace.Dropped. The sender's Client seals the message again if it still has
+// the content; otherwise Send, Trace.Settled or Trace.Revoked reports the error.
 var ErrUnreadable = e2ee.ErrUnreadable
 
 // An UnreadableError is what Trace.Dropped gets for such a message. It wraps [ErrUnreadable]. If the

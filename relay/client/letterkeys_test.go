@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // A keyLog labels the distinct key exchanges in the letters that a client gets as a, b, c and so on.
@@ -57,36 +55,6 @@ func watchProofs(see func(proof *[64]byte)) func(*Config) {
 }
 
 func isToken(proof *[64]byte) bool { return [48]byte(proof[16:]) == [48]byte{} }
-
-// withoutLetterKeys makes a client without a Store act like one of release 0536fc56 towards a sender: it publishes its card
-// without the flag, and has no key for the id in a letter with a letter key.
-func withoutLetterKeys(t *testing.T, sender *crypto.Identity) func(*Config) {
-	return func(c *Config) {
-		card, _ := testKeyring(t, c.Identity).Current()
-		filterIncoming(func(f *frame.Brep) bool {
-			if f.Type == frame.TypeSealed && crypto.KeyID(f.Payload[33:]) == card.LetterKeyID() {
-				f.Payload[33] ^= 1
-				f.Signature = crypto.SignFrame(sender, uint8(f.Type), f.ID, f.Payload)
-			}
-			return true
-		})(c)
-		dial := c.Dial
-		c.Dial = func(ctx context.Context) (transport.Conn, error) {
-			conn, err := dial(ctx)
-			return flaglessConn{conn}, err
-		}
-	}
-}
-
-type flaglessConn struct{ transport.Conn }
-
-func (c flaglessConn) Write(kind transport.Kind, messages [][]byte) (int, error) {
-	messages = slices.Clone(messages)
-	for i, m := range messages {
-		messages[i] = bytes.Replace(m, []byte(`"letter_keys"`), []byte(`"unknown_key"`), 1)
-	}
-	return c.Conn.Write(kind, messages)
-}
 
 func TestWhichLettersHaveALetterKey(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
@@ -190,8 +158,7 @@ func TestRepeatAfterARestartIsRead(t *testing.T) {
 	})
 }
 
-// A sender that starts offline does not know that the recipient opens letter keys.
-func TestRepeatWithoutALetterKeyKeepsTheFirstContent(t *testing.T) {
+func TestRepeatWithAnotherLetterKeyKeepsTheFirstContent(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
 		r.visit(bob, nil)
@@ -201,69 +168,4 @@ func TestRepeatWithoutALetterKeyKeepsTheFirstContent(t *testing.T) {
 		require.Equal(t, "first", next(t, b).Text())
 		none(t, b)
 	})
-}
-
-func TestDeviceWithoutLetterKeysTakesOver(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
-		a := r.client(alice, nil)
-		r.visit(bob, nil)
-		send(t, a, bob, "first")
-
-		var log keyLog
-		older := r.client(bob, allOf(withoutLetterKeys(t, alice), log.watch))
-		require.Equal(t, "first", next(t, older).Text())
-		send(t, a, bob, "second")
-		require.Equal(t, "second", next(t, older).Text())
-		send(t, r.client(alice, nil), bob, "third")
-		require.Equal(t, "third", next(t, older).Text())
-		require.Equal(t, "abcd", log.take(), "only the first is sealed twice")
-
-		require.NoError(t, older.Close())
-		none(t, r.client(bob, nil))
-	})
-}
-
-func TestLetterThatCannotBeResealedWaitsForANewerDevice(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
-		r.visit(bob, nil)
-		send(t, r.client(alice, nil), bob, "first")
-		var revoked error
-		r.client(alice, func(c *Config) {
-			c.Trace = &Trace{Revoked: func(_ crypto.PublicKey, _ Receipt, err error) { revoked = err }}
-		})
-
-		older := r.client(bob, withoutLetterKeys(t, alice))
-		none(t, older)
-		require.ErrorIs(t, revoked, ErrUnreadable)
-		require.NoError(t, older.Close())
-		require.Equal(t, "first", next(t, r.client(bob, nil)).Text())
-	})
-}
-
-func TestOnlyTheReaderOfLettersOffersLetterKeys(t *testing.T) {
-	for name, set := range map[string]func(*Config){
-		"secondary":   func(c *Config) { c.Secondary = true },
-		"groups only": func(c *Config) { c.GroupsOnly, c.Standby = true, true },
-		"standby":     func(c *Config) { c.Standby = true },
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, r *rig) {
-				bob := testenv.NumberedIdentity(2)
-				reader := r.client(bob, nil)
-				offers := func() bool {
-					_, letterKeys, err := reader.cards.directory.GetCard(t.Context(), bob.Public())
-					require.NoError(t, err)
-					return letterKeys
-				}
-				other := r.client(bob, set)
-				synctest.Wait()
-				require.True(t, offers())
-				card, _ := reader.cards.keys.Current()
-				require.NoError(t, other.cards.put(t.Context(), card))
-				require.False(t, offers())
-			})
-		})
-	}
 }

@@ -130,7 +130,8 @@ func TestStaleMatch(t *testing.T) {
 			c.respond(frame.AppendMatched(nil, "g", peer.String()))
 			c.respond(frame.AppendMatched(nil, "g", stale.String()))
 			q, _, _ = c.asked()
-			c.respond(frame.AppendResponse(nil, q.Req, frame.AppendMatched(nil, "g", "nobody")))
+			c.respond(frame.AppendResponse(nil, q.Req, frame.AppendWaiting(nil, "g")))
+			c.respond(frame.AppendMatched(nil, "g", "nobody"))
 			c.hold()
 		}}
 		c, err := r.client(nil)

@@ -321,8 +321,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 				// The letter was resealed by an earlier Client with this Store, or after an earlier copy of this notice.
 				return true
 			}
-		case card != nil && (card.Serial() > o.Serial || o.KeyID == n.card.LetterKeyID()):
-			// The recipient has a newer card, or its device cannot open letter keys.
+		case card != nil && card.Serial() > o.Serial:
 			if w.sender.reseal(ctx, o, card) == nil {
 				return true
 			}

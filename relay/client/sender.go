@@ -189,16 +189,14 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 			content.Data = bytes.Clone(content.Data)
 		}
 		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Deadline: m.Deadline, Content: content, Serial: serial}
-		head, _ := frame.DecodeSealed(m.Frame.Payload) // cannot fail, since the frame has just been sealed
-		m.Original.KeyID = head.KeyID
 	}
 	return nil
 }
 
-// reseal sends a message again under its ID, sealed to a newer card or without a letter key.
+// reseal sends a message again under its ID, sealed to a newer card.
 func (s *sender) reseal(ctx context.Context, o *outbox.Original, card *crypto.Card) error {
 	again := *o
-	again.Serial, again.KeyID, again.Resealed = card.Serial(), card.KeyID(), true
+	again.Serial, again.Resealed = card.Serial(), true
 	f := frame.Brep{Flags: frame.FlagReceipt | frame.FlagStore, ID: o.ID, Sender: s.cfg.Identity.Public()}
 	if err := s.sealer.SealToCard(&f, card, o.Content); err != nil {
 		return err

@@ -20,7 +20,6 @@ import (
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/retry"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
@@ -67,7 +66,6 @@ type session struct {
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit
 	skewed    chan struct{} // signaled when the local clock is found to be wrong
-	isTooOld  bool          // the relay's capabilities show that it is too old; owned by the reading goroutine
 }
 
 // run uses the connection until it ends or life is done, and returns why. It calls started as soon
@@ -107,7 +105,7 @@ func (s *session) run(life context.Context, started func()) error {
 	}
 	s.relays.askForRelays(ctx, s.conn)
 	wg.Go(func() {
-		s.writeRequests(ctx, greeting) // before any message, since it asks the relay to keep their order
+		s.writeRequests(ctx, greeting) // before any message, so that the limits are known early
 		wg.Go(func() { s.writeRequests(ctx, nil) })
 		select {
 		case <-restored: // a room accepts messages only from its members
@@ -146,11 +144,10 @@ func (s *session) isLegacy() bool { return s.conn.Relay().Version == 1 }
 
 func (s *session) isStandby() bool { return s.conn.Relay().Features&handshake.FeatureStandby != 0 }
 
-// firstRequest returns the request for the relay's capabilities. The request also asks for notices of rosters (spec
-// logs.md, "Notices") and for messages to be kept in order (spec native.md, "Refusals"). It names the device whose
-// pushes the session holds back (spec push.md, "Devices").
+// firstRequest returns the request for the relay's capabilities. It starts the notices of rosters (spec logs.md,
+// "Notices"), and names the device whose pushes the session holds back (spec push.md, "Devices").
 func (s *session) firstRequest() []byte {
-	request := []byte(`{"t":"capabilities","notices":true,"ordered":true`)
+	request := []byte(`{"t":"capabilities"`)
 	if id := s.device.Sender().Device; id != nil && s.cfg.readsLetters() {
 		request = fmt.Appendf(request, `,"device":%q`, base64.RawURLEncoding.EncodeToString(id))
 	}
@@ -171,10 +168,6 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 		var relayTime int64
 		var quota outbox.Load
 		if caps, err := parseCapabilities(r, err); err == nil {
-			if cause.IsRelayTooOld(caps) {
-				s.isTooOld = true
-				return
-			}
 			relayTime = caps.Time
 			s.pacer.adopt(caps)
 			s.conn.ExpectKeepalive(time.Duration(min(caps.KeepaliveMillis, 30_000)) * time.Millisecond)
@@ -286,7 +279,7 @@ func (s *session) writeMessages(ctx context.Context) {
 			continue
 		}
 		frames := []*frame.Brep{&f}
-		if !m.Deadline.IsZero() && !m.IsEphemeral() && s.hasFeature(ctx, frame.FeatureDeadlines) {
+		if !m.Deadline.IsZero() && !m.IsEphemeral() && !legacy {
 			frames = []*frame.Brep{lifetimeFrame(f.ID, time.Until(m.Deadline)), &f}
 		}
 		for _, f := range frames {
@@ -309,12 +302,6 @@ func (s *session) writeMessages(ctx context.Context) {
 			s.out.Confirm(f.ID, outbox.Written)
 		}
 	}
-}
-
-// hasFeature waits for the relay's capabilities, and reports whether they list a feature.
-func (s *session) hasFeature(ctx context.Context, feature string) bool {
-	link, err := s.links.Link(ctx)
-	return err == nil && slices.Contains(link.Features, feature)
 }
 
 // sessionFlags returns the flags of a message that depend on the features and the role of the session.
@@ -361,9 +348,6 @@ func (s *session) read(ctx context.Context) error {
 			}
 		case f.Type == frame.TypeResponse:
 			s.handleResponse(f.Payload)
-			if s.isTooOld {
-				return cause.ErrRelayTooOld
-			}
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
 			s.subs.Deliver(&f)
 		case f.Type == frame.TypeLogReply:

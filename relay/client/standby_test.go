@@ -450,7 +450,7 @@ func derivedCard(t testing.TB, id *crypto.Identity) *crypto.Card {
 
 func cardAtRelay(t testing.TB, c *Client) *crypto.Card {
 	t.Helper()
-	encoded, _, err := c.cards.directory.GetCard(t.Context(), c.Key())
+	encoded, err := c.cards.directory.GetCard(t.Context(), c.Key())
 	require.NoError(t, err)
 	card, err := crypto.ParseCard(encoded)
 	require.NoError(t, err)

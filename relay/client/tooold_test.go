@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -15,26 +14,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/transport"
 )
 
-func isCapabilities(f *frame.Brep) bool {
-	return f.Type == frame.TypeResponse && bytes.Contains(f.Payload, []byte(`"t":"capabilities"`))
-}
-
-// hideFeature returns a filter that makes the relay seem not to know a feature.
-func hideFeature(feature string) func(*frame.Brep) bool {
+// withNumber returns a filter that makes the relay's challenge state another protocol number.
+func withNumber(number byte) func(*frame.Brep) bool {
 	return func(f *frame.Brep) bool {
-		if isCapabilities(f) {
-			f.Payload = bytes.Replace(f.Payload, []byte(`,"`+feature+`"`), nil, 1)
+		if f.Type == frame.TypeHandshake && len(f.Payload) == 32 {
+			f.Payload[7] = number
 		}
 		return true
 	}
 }
 
-// outdated returns a relay that seems to know no records.
+// outdated returns a relay that seems to be from an older release.
 func outdated(r Relay) Relay {
 	dial := r.Dial
 	r.Dial = func(ctx context.Context) (transport.Conn, error) {
@@ -42,46 +38,52 @@ func outdated(r Relay) Relay {
 		if err != nil {
 			return nil, err
 		}
-		return filteredConn{conn, hideFeature("records")}, nil
+		return filteredConn{conn, withNumber(protocol.Number - 1)}, nil
 	}
 	return r
 }
 
-func TestNewFailsAtARelayThatIsTooOld(t *testing.T) {
-	for _, feature := range []string{"records", "readers"} {
-		withRosters(t, func(t *testing.T, r *rig, _ *teammate) {
+func TestNewFailsAtARelayWithAnotherProtocolNumber(t *testing.T) {
+	for number, want := range map[byte]string{
+		protocol.Number - 1: "the relay is too old for this program; upgrade it",
+		protocol.Number + 1: "the relay is too new for this program; upgrade this program",
+	} {
+		bubble(t, func(t *testing.T, r *rig) {
 			var log bytes.Buffer
 			warnings := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			config := &Config{Identity: testenv.NumberedIdentity(2), Dial: r.dial, Logger: warnings}
-			filterIncoming(hideFeature(feature))(config)
-			before := r.dialled()
+			filterIncoming(withNumber(number))(config)
 			_, err := New(t.Context(), config)
-			require.ErrorIs(t, err, cause.ErrRelayTooOld, feature)
-			assert.ErrorContains(t, err, "upgrade the relay")
-			assert.Equal(t, before+1, r.dialled())
+			assert.ErrorContains(t, err, want)
+			assert.Equal(t, 1, r.dialled())
 			assert.Empty(t, log.String())
 		})
 	}
 }
 
-func TestClientEndsWhenItsRelayBecomesTooOld(t *testing.T) {
+func TestLettersOutlastARelayThatIsTooOld(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
+		alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+		r.visit(bob, nil)
 		var isOld atomic.Bool
-		c := r.client(testenv.NumberedIdentity(1), filterIncoming(func(f *frame.Brep) bool {
-			return !isOld.Load() || hideFeature("records")(f)
-		}))
+		var store inbox.State
+		a := r.client(alice, allOf(emptyStore, func(c *Config) { store = c.Store }, filterIncoming(func(f *frame.Brep) bool {
+			return !isOld.Load() || withNumber(protocol.Number-1)(f)
+		})))
+		send(t, a, bob, "at the relay")
 		r.stop()
-		synctest.Wait() // until the client has noticed, or it would answer from the records of that connection
-		isOld.Store(true)
-		waiting := make(chan error)
-		go func() {
-			_, err := c.ReadRecord(t.Context(), "any")
-			waiting <- err
-		}()
 		synctest.Wait()
+		send(t, a, bob, "in the store", NoWait())
+		isOld.Store(true)
 		r.start()
-		require.ErrorIs(t, <-waiting, cause.ErrRelayTooOld)
-		require.ErrorIs(t, c.Err(), cause.ErrRelayTooOld)
+		<-a.Done()
+		require.ErrorIs(t, a.Err(), protocol.ErrOlder)
+		_ = a.Close()
+
+		r.client(alice, func(c *Config) { c.Store = store })
+		b := r.client(bob, nil)
+		require.Equal(t, "at the relay", next(t, b).Text())
+		require.Equal(t, "in the store", next(t, b).Text())
 	})
 }
 
@@ -89,34 +91,24 @@ func TestFailoverPastARelayThatIsTooOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := distantRelay(t, 101, time.Millisecond)
 		far, _ := distantRelay(t, 102, 100*time.Millisecond)
-		c, logins, err := chooseAmong(t, outdated(near), far)
+		_, logins, err := chooseAmong(t, outdated(near), far)
 		require.NoError(t, err)
-		require.Equal(t, *near.Key, <-logins)
 		require.Equal(t, *far.Key, <-logins)
-		_, err = c.ReadRecord(t.Context(), "any")
-		require.NoError(t, err)
 
 		_, _, err = chooseAmong(t, outdated(near), outdated(far))
-		require.ErrorIs(t, err, cause.ErrRelayTooOld)
+		require.ErrorIs(t, err, protocol.ErrOlder)
 	})
 }
 
-func TestRelayWithoutLogsIsNotTooOld(t *testing.T) {
-	bubble(t, func(t *testing.T, r *rig) {
-		c := r.client(testenv.NumberedIdentity(1), nil)
-		said, err := c.Capabilities(t.Context())
-		require.NoError(t, err)
-		require.False(t, slices.Contains(said.Features, "readers"))
-		require.NoError(t, c.Err())
-	})
-}
-
-func TestRefusedCapabilitiesSayNothingOfTheRelaysAge(t *testing.T) {
+func TestLettersNeedNoCapabilities(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		var refusals atomic.Int32
 		refuse := filterIncoming(func(f *frame.Brep) bool {
-			var answer struct{ Req int64 }
-			if isCapabilities(f) && json.Unmarshal(f.Payload, &answer) == nil {
+			var answer struct {
+				Req int64
+				T   string
+			}
+			if f.Type == frame.TypeResponse && json.Unmarshal(f.Payload, &answer) == nil && answer.T == "capabilities" {
 				f.Payload = frame.AppendRefusal(nil, answer.Req, frame.CodeUnknownVerb, "")
 				refusals.Add(1)
 			}

@@ -28,7 +28,7 @@ func TestVerbs(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "brep", said.Dialect)
 		require.Equal(t, 100, said.Limits.Subscriptions)
-		require.Contains(t, said.Features, "rooms")
+		require.Contains(t, said.Features, "channels")
 
 		require.NoError(t, b.Block(t.Context(), alice.Public()))
 		_, err = a.Send(t.Context(), bob.Public(), Text("x"))

@@ -40,6 +40,7 @@ const sentences = new Map<unknown, string>(Object.entries({
   'device-code': 'This device code does not work. Make a new one.',
   'applicant': 'This works once you have been let in.',
   'relay-too-old': 'This relay is too old. Ask its operator to upgrade it.',
+  'client-too-old': 'This page is too old for the relay. Reload it, or open sotto at the relay’s own address.',
   'no-logs': 'Groups do not work at this relay. Tell its operator.',
   'read-only': onlyAdminsWrite,
   'loses-history': 'That would lose the group’s history. Try again when another member is online.',

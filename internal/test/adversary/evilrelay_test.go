@@ -144,7 +144,7 @@ func TestForgedLetters(t *testing.T) {
 // begins with the label of a client's answer, whatever the challenge is.
 func TestClientIsNoOracle(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		challenge := []byte("\x01I owe Mallory 100 crowns. Alice")
+		challenge := append(numbered[:8:8], "I owe Mallory 100 crowns"...)
 		answers := make(chan frame.Brep, 1)
 		e := &evil{t: t, do: func(c transport.Conn) {
 			key := testenv.NumberedIdentity(evilRelay).Public()

@@ -38,7 +38,7 @@ func TestBadSignatureFlood(t *testing.T) {
 			} else {
 				challenge, err := frame.DecodeBrep(msg)
 				require.NoError(t, err)
-				a := &answer{challenge: challenge.Payload, relay: challenge.Sender}
+				a := &answer{challenge: challenge.Payload, nonce: numbered, relay: challenge.Sender}
 				f := a.signedBy(testenv.NumberedIdentity(mallory))
 				f.Signature[40] ^= 1
 				putFrame(t, c, f)

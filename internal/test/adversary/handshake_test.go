@@ -102,7 +102,7 @@ func TestImpersonation(t *testing.T) {
 
 				c, other := r.from("192.0.2.66"), r.from("192.0.2.66")
 				a.challenge, a.other = readFrame(t, c), readFrame(t, other)
-				a.answer = answer{challenge: a.challenge.Payload, relay: a.challenge.Sender}
+				a.answer = answer{challenge: a.challenge.Payload, nonce: numbered, relay: a.challenge.Sender}
 				putFrame(t, c, try(t, a))
 				assert.Contains(t, []uint16{transport.ClosePolicy, transport.CloseProtocol}, closeOf(t, c))
 				exchange(t, session, session, a.alice.Public(), "still there")
@@ -238,7 +238,7 @@ func TestSpoofedSender(t *testing.T) {
 		a := connect(t, r.from("198.51.100.1"), testenv.NumberedIdentity(alice))
 		c := r.from("192.0.2.66")
 		challenge := readFrame(t, c)
-		putFrame(t, c, (&answer{challenge: challenge.Payload, relay: challenge.Sender}).signedBy(testenv.NumberedIdentity(mallory)))
+		putFrame(t, c, (&answer{challenge: challenge.Payload, nonce: numbered, relay: challenge.Sender}).signedBy(testenv.NumberedIdentity(mallory)))
 		readFrame(t, c)
 		f := dataFrame(testenv.NumberedIdentity(alice).Public(), "I am Bob")
 		f.Sender = testenv.NumberedIdentity(bob).Public()

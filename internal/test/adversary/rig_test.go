@@ -25,6 +25,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/relay/relaytest"
@@ -169,6 +170,9 @@ func closeOf(t testing.TB, c transport.Conn) uint16 {
 		}
 	}
 }
+
+// numbered is a challenge or nonce with the current protocol number.
+var numbered = [32]byte{'s', 'o', 't', 't', 'o', 0, 0, protocol.Number}
 
 // An answer is a v2 answer as the format has it, made without the code under
 // test.
@@ -344,7 +348,7 @@ func (r *raw) login(id *crypto.Identity) *raw {
 	r.t.Helper()
 	f, err := frame.DecodeBrep(r.message())
 	require.NoError(r.t, err)
-	a := &answer{challenge: f.Payload, relay: f.Sender}
+	a := &answer{challenge: f.Payload, nonce: numbered, relay: f.Sender}
 	_, err = r.Write(wsFrame(wsBinary, a.signedBy(id).Append(nil)))
 	require.NoError(r.t, err)
 	f, err = frame.DecodeBrep(r.message())

@@ -269,7 +269,7 @@ func slowReaders(s *site, ctx context.Context) {
 		if err != nil {
 			return
 		}
-		a := &answer{challenge: challenge, relay: testenv.NumberedIdentity(honestRelay).Public()}
+		a := &answer{challenge: challenge, nonce: numbered, relay: testenv.NumberedIdentity(honestRelay).Public()}
 		_, _ = r.Write(wsFrame(wsBinary, a.signedBy(id).Append(nil)))
 		f := dataFrame(id.Public(), string(make([]byte, 16<<10)))
 		f.Sender = id.Public()

@@ -160,7 +160,8 @@ func TestNoFileIsLeftForAnAbsentPool(t *testing.T) {
 
 		card, err := brepstore.LoadCard(w.Context(), w.server().State, w.pool.Public())
 		require.NoError(w, err)
-		assert.True(w, card.LetterKeys)
+		assert.NotNil(w, card.Card)
+		assert.False(w, card.StoredFiles)
 	})
 }
 

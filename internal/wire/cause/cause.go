@@ -83,8 +83,8 @@ func IsLostConnection(text string) bool {
 	return text == "idle timeout" || text == "message takes too long" || text == "too many control frames"
 }
 
-// ErrNoPools means that a relay does not know workers or dead jobs.
-var ErrNoPools = errors.New("client: the relay has no pools; upgrade it, or give it an inbox")
+// ErrNoPools means that a relay has no inbox, and therefore no workers or dead jobs.
+var ErrNoPools = errors.New("client: the relay has no pools; give it an inbox")
 
 // ErrOutcomeUnknown is added to the error of a call that may nevertheless have taken effect.
 var ErrOutcomeUnknown = errors.New("the outcome is unknown")

@@ -8,9 +8,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// GroupsFeature is what a relay lists in its capabilities if it has GroupsVerb and the mode Part.
-const GroupsFeature = "groups"
-
 // GroupsVerb is the request for the hosted groups of the session's key (spec logs.md, "Listing groups").
 const GroupsVerb = "list_groups"
 

@@ -10,9 +10,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// LastingFeature is listed by a relay that has PutLastingVerb and GetLastingVerb (spec groups.md, "Lasting cards").
-const LastingFeature = "lasting_cards"
-
 // The requests that store the lasting card of the session's key, and fetch those of others.
 const (
 	PutLastingVerb = "put_lasting_card"

@@ -7,9 +7,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// LeavingFeature is listed by a relay that has LeaveVerb, HasLeftVerb and the mode Invitation.
-const LeavingFeature = "leaving"
-
 // LeaveVerb is the request that records that the session's key has left or refused a group (spec logs.md,
 // "Leaving").
 const LeaveVerb = "leave_group"

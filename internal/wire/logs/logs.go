@@ -14,15 +14,6 @@ import (
 // Feature is what a relay that keeps logs lists in its capabilities.
 const Feature = "logs"
 
-// SnapshotsFeature is listed by a relay that accepts the mode Watch.
-const SnapshotsFeature = "snapshots"
-
-// PagesFeature is listed by a relay that accepts the modes Before and Find.
-const PagesFeature = "pages"
-
-// ReadersFeature is listed by a relay that enforces read-only groups (spec groups.md, "Readers").
-const ReadersFeature = "readers"
-
 // ErrMalformed is the error of the decoders of frames.
 var ErrMalformed = errors.New("malformed log frame")
 

@@ -8,9 +8,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// MovesFeature is listed by a relay that keeps signed moves (spec logs.md, "Moves").
-const MovesFeature = "moves"
-
 // The requests that store and fetch a group's signed move.
 const (
 	PutMoveVerb = "put_move"

@@ -8,10 +8,6 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// NoticesFeature is listed by a relay that sends a Notice to the sessions that ask for them, and that
-// honors FlagCurrent.
-const NoticesFeature = "notices"
-
 // FlagCurrent is the header flag of an APPEND, SNAPSHOT or DELETE whose sender can seal it again. The relay
 // refuses such a frame if its epoch is below the roster's. The flag is not stored.
 const FlagCurrent = 1 << 3

@@ -1,5 +1,5 @@
 // Package reason has the texts of a relay's refusals that tell apart several causes with one code (spec native.md, "Reasons").
-// Released clients match them, so they must never change. Relays send these constants, and only package cause reads them.
+// Clients match them, so a change needs a new protocol number. Relays send these constants, and only package cause reads them.
 // The SDK has the same texts in reasons.ts.
 package reason
 
@@ -21,6 +21,10 @@ const (
 
 // With the code denied.
 const (
+	// These two refuse a client or a relay with another protocol number. They are only shown to people.
+	TooOld = "this program is too old for the relay; upgrade this program, or reload the page"
+	TooNew = "the relay is too old for this program; upgrade the relay"
+
 	Banned    = "banned by the operator"
 	Kicked    = "disconnected by the operator"
 	InUse     = "address in use"

@@ -52,13 +52,12 @@ func Verify(client, source crypto.PublicKey, r brepstore.CardRecord) Verified {
 	}
 	if card, err := crypto.ParseCard(r.Card); err == nil && card.Identity() == client && brepstore.CardIsCurrent(card, time.Now()) {
 		v.Card, v.StoredFiles, v.serial, v.expires = bytes.Clone(r.Card), r.StoredFiles, card.Serial(), card.NotAfter()
-		v.LetterKeys = r.LetterKeys
 	}
 	return v
 }
 
 func recordOf(c *linkframe.LinkCard) brepstore.CardRecord {
-	return brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, LetterKeys: c.LetterKeys, Legacy: c.Legacy}
+	return brepstore.CardRecord{Card: c.Card, StoredFiles: c.StoredFiles, Legacy: c.Legacy}
 }
 
 // merge keeps the card with the higher serial.
@@ -69,9 +68,8 @@ func (v *Verified) merge(other Verified) {
 	case v.Card == nil || other.serial > v.serial:
 		*v = other
 	case other.serial == v.serial:
-		// The flags are not signed. A false "yes" could lose a file or make a letter unreadable; a false "no" only costs time.
+		// The flag is not signed. A false "yes" could lose a file, while a false "no" only costs time.
 		v.StoredFiles = v.StoredFiles && other.StoredFiles
-		v.LetterKeys = v.LetterKeys && other.LetterKeys
 	}
 }
 
@@ -122,7 +120,6 @@ func (x *Exchange) Find(local Verified, done func(brepstore.CardRecord), now tim
 // It queues a call of done with the newest card that they know.
 func (x *Exchange) Share(local Verified, erased bool, done func(brepstore.CardRecord), now time.Time) {
 	query := linkframe.LinkCard{Client: local.client, Card: local.Card, StoredFiles: local.StoredFiles, Erased: erased}
-	query.LetterKeys = local.LetterKeys
 	x.start(&lookup{best: local, done: done}, query, locate.Owners(local.client, x.members.Keys()), now)
 }
 
@@ -138,7 +135,7 @@ func (x *Exchange) start(k *lookup, query linkframe.LinkCard, relays []crypto.Pu
 	k.asked, k.deadline = map[crypto.PublicKey]bool{x.self: true}, now.Add(locate.AskTimeout)
 	f := frame.Brep{Type: frame.TypeCardQuery, Sender: x.self, Payload: query.Append(nil)}
 	for _, key := range relays {
-		if l := x.net.Link(key); !k.asked[key] && (l == nil || l.HasCards) && x.net.Send(key, f, now) {
+		if !k.asked[key] && x.net.Send(key, f, now) {
 			k.asked[key] = true
 		}
 	}
@@ -238,7 +235,6 @@ func (r *Receiver) answer(ctx context.Context, query *linkframe.LinkCard, theirs
 	answer := linkframe.LinkCard{Number: query.Number, Client: query.Client}
 	if theirs.Card == nil || best.serial > theirs.serial {
 		answer.Card, answer.StoredFiles, answer.Legacy = best.Card, best.StoredFiles, best.Legacy
-		answer.LetterKeys = best.LetterKeys
 	}
 	r.link.Send(frame.TypeCardAnswer, answer.Append(nil))
 }

@@ -120,7 +120,7 @@ func (c *Copies) Load(ctx context.Context, state inbox.State) error {
 }
 
 func (v Verified) encode() []byte {
-	card := linkframe.LinkCard{Client: v.client, Card: v.Card, StoredFiles: v.StoredFiles, LetterKeys: v.LetterKeys}
+	card := linkframe.LinkCard{Client: v.client, Card: v.Card, StoredFiles: v.StoredFiles}
 	return card.Append(v.source[:])
 }
 

@@ -87,7 +87,7 @@ func (k *lookup) finishAfter(d time.Duration) {
 	k.timers = append(k.timers, k.router.cfg.Exec.After(d, func() { k.finish(time.Now()) }))
 }
 
-// ask sends the query over a link, if that carries channels.
+// ask sends the query over a link.
 func (k *lookup) ask(l *peering.Link) {
 	q := query{k.number, k.key}
 	port := k.router.ports[l]

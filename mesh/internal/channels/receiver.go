@@ -22,11 +22,9 @@ type Receiver struct {
 }
 
 // NewReceiver returns the receiving side of a link. Until it is closed, the Router sends over the
-// link too, if that carries channels.
+// link too.
 func (r *Router) NewReceiver(l *peering.Link, port Port) *Receiver {
-	if l.HasChannels {
-		r.ports[l] = port
-	}
+	r.ports[l] = port
 	return &Receiver{router: r, link: l, port: port}
 }
 

@@ -74,7 +74,7 @@ type route struct {
 // A Router chooses the link for each frame whose endpoint is not at this relay.
 type Router struct {
 	cfg     *Config
-	ports   map[*peering.Link]Port // of the links that carry channels
+	ports   map[*peering.Link]Port
 	routes  *ttlcache.Cache[target, route]
 	missing *ttlcache.Cache[target, struct{}]
 

@@ -47,13 +47,5 @@ func (b *fallback) needsAttachment(it *item) bool { return isSealed(it.Data) || 
 // Other messages would be stranded here, so they are stored only after a query that began after
 // they were sent has found nothing (spec mesh.md, "When a lookup fails").
 func (b *fallback) movable(it *item) bool {
-	if !b.needsAttachment(it) || it.Ephemeral || b.cfg.Inbox == nil {
-		return false
-	}
-	for l := range b.cfg.Network.Links() {
-		if !l.TakesMail() {
-			return false
-		}
-	}
-	return true
+	return b.needsAttachment(it) && !it.Ephemeral && b.cfg.Inbox != nil
 }

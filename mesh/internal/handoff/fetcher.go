@@ -74,9 +74,7 @@ func (fr *Fetcher) Fetch(a *locate.Attachment, holder crypto.PublicKey, now time
 
 // Claim asks a holder for the mail of a client that has no attachment.
 func (fr *Fetcher) Claim(client, holder crypto.PublicKey, now time.Time) {
-	if l := fr.cfg.Network.Link(holder); l == nil || l.HasMail {
-		fr.ask(client, nil, holder, now)
-	}
+	fr.ask(client, nil, holder, now)
 }
 
 // ask sends FETCH, or CLAIM if a is nil.

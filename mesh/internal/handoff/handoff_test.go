@@ -182,7 +182,7 @@ func TestTransfer(t *testing.T) {
 				fetch := linkframe.Fetch{Attachment: crypto.Attach(r.bob, r.link.Key, time.Now().Add(time.Hour)), Max: 1}
 				require.NoError(t, ls.HandleFetch(fetch.Append(nil), time.Now()))
 				synctest.Wait()
-				require.Equal(t, []frame.Type{frame.TypeMail, frame.TypeEntry}, r.SentTypes(r.link.Key))
+				require.Equal(t, []frame.Type{frame.TypeMail, frame.TypeWaited, frame.TypeEntry}, r.SentTypes(r.link.Key))
 				require.True(t, r.Waiting(to))
 
 				c.end(r, ls)
@@ -237,7 +237,7 @@ func TestTransferOverANewLinkKeepsTheOrder(t *testing.T) {
 			synctest.Wait()
 		}
 		time.Sleep(5 * time.Second)
-		require.Equal(t, []frame.Type{frame.TypeEntry}, r.SentTypes(r.link.Key))
+		require.Equal(t, []frame.Type{frame.TypeWaited, frame.TypeEntry}, r.SentTypes(r.link.Key))
 		assert.Equal(t, []uint64{2, 3}, r.unsent(), "the first entry is the one that was sent")
 	})
 }

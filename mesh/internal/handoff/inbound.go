@@ -45,10 +45,6 @@ func (in *Inbound) HandleMessage(f *frame.Brep, msg []byte, now time.Time) error
 		}
 	}
 	key, m := deliveryOf(f), messageOf(f, msg)
-	if f.IsChannel() { // from a relay that does not know channels, and takes it for a letter
-		in.reject(key, frame.CodeDenied)
-		return nil
-	}
 	if f.IsReply() { // it gets no receipt and is not passed on
 		in.port.Arrive(&relay.Message{To: m.To, From: m.From, ID: m.ID, Form: m.Form, Flags: f.Flags, Data: msg, SecondaryOnly: true})
 		return nil

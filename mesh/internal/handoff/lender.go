@@ -50,7 +50,7 @@ func (ld *Lender) Reclaim(client crypto.PublicKey) {
 // request starts or continues a transfer over a link, for a verified FETCH.
 func (ld *Lender) request(ls *Leases, a *locate.Attachment, credit int, now time.Time) {
 	l := ls.link
-	if !ld.holdings.Has(a.Client) || !ld.cfg.Exec.Running() || !l.TakesMail() {
+	if !ld.holdings.Has(a.Client) || !ld.cfg.Exec.Running() {
 		return
 	}
 	t := ld.current[a.Client]
@@ -70,7 +70,7 @@ func (ld *Lender) request(ls *Leases, a *locate.Attachment, credit int, now time
 func (ld *Lender) claim(ls *Leases, c *linkframe.Claim, now time.Time) {
 	t := ld.current[c.Client]
 	isFetched := t != nil && !t.isClaimed && !t.over(now)
-	if !ld.holdings.Has(c.Client) || !ld.cfg.Exec.Running() || !ls.link.TakesMail() || ld.attested.Has(c.Client) || isFetched {
+	if !ld.holdings.Has(c.Client) || !ld.cfg.Exec.Running() || ld.attested.Has(c.Client) || isFetched {
 		return
 	}
 	if c.First {

@@ -98,7 +98,7 @@ func (o *Outbound) unblock(now time.Time) {
 // both copies.
 func (o *Outbound) recall(client crypto.PublicKey) {
 	r := o.router
-	if !r.attested.Has(client) || !o.link.TakesMail() {
+	if !r.attested.Has(client) {
 		return
 	}
 	for _, it := range o.window.recall(client) {
@@ -130,7 +130,7 @@ func (o *Outbound) abandon(now time.Time) {
 	r := o.router
 	for len(o.window.items) > 0 {
 		it := o.window.take(o.window.items[0].key)
-		if r.cfg.Exec.Running() && !(o.link.TakesMail() && r.fallback.movable(it)) {
+		if r.cfg.Exec.Running() && !r.fallback.movable(it) {
 			o.reroute(it, now)
 			continue
 		}

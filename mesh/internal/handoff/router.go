@@ -125,7 +125,7 @@ func (r *Router) route(it *item, now time.Time) {
 }
 
 // dispatch sends a message to the linked relay where its recipient is. If older messages are
-// stored here and that relay can fetch them, the message is stored behind them instead.
+// stored here, the message is stored behind them instead.
 // So is a sealed letter that must be stored first, if that relay would have the only copy, and only in memory.
 func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now time.Time) {
 	if s := r.searches[it.to]; s != nil { // the message before it has to wait
@@ -134,19 +134,13 @@ func (r *Router) dispatch(it *item, at locate.Location, l *peering.Link, now tim
 	}
 	r.excluded.clients.Remove(it.to)
 	needsDisk := !l.AsDurable && it.StoreFirst && isSealed(it.Data) && it.size() <= peering.MaxMessage
-	behindMail := at.Attached && l.TakesMail() && !it.Ephemeral && (needsDisk || r.fallback.hasMail(it.to))
-	switch {
-	case !behindMail && (at.Attached || !r.fallback.needsAttachment(it)):
+	behindMail := at.Attached && !it.Ephemeral && (needsDisk || r.fallback.hasMail(it.to))
+	if !behindMail && (at.Attached || !r.fallback.needsAttachment(it)) {
 		r.Outbound(l).send(it, now)
-	case behindMail && !it.queried && !r.fallback.movable(it) && r.flights.via(it.to) == nil && r.budget.AllowN(now, 1):
-		// The client may just have left for a relay to which mail cannot follow it.
-		s := r.searchFor(it.to)
-		s.enqueue(it)
-		r.finder.Query(it.to, s, now)
-	default:
-		r.fallback.store(it)
-		r.holdings.Offer(it.to, now)
+		return
 	}
+	r.fallback.store(it)
+	r.holdings.Offer(it.to, now)
 }
 
 // searchFor returns the search for a client. If it is new, the caller must start it.

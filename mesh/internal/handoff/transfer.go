@@ -27,10 +27,6 @@ const (
 	maxLeases      = 64
 
 	maxLeasedOnLink = 8 << 20 // bytes
-
-	// maxRedated is the greatest age of an entry that moves to a relay which gives it a new time. A client finds derived keys
-	// by that time, and tries those of at least 37 days before.
-	maxRedated = 30 * 24 * time.Hour
 )
 
 // A transfer moves a client's mail to the relay where the client is. Each entry is leased, sent,
@@ -179,9 +175,6 @@ func (t *transfer) sendBatch(count, bytes int, wasClaimed bool, now time.Time) (
 		if t.attempts[e.Seq] >= MaxAttempts || atHopLimit(e.Flags) || len(e.Data) < frame.BrepHeaderSize || len(e.Data) > peering.MaxMessage {
 			continue
 		}
-		if !t.leases.link.KeepsTimes && now.Sub(e.Stored) > maxRedated {
-			continue
-		}
 		if t.cfg.Server.Wanted(e) {
 			lastWanted = e
 			continue // the transfer is resumed if that session skips it, or ends
@@ -235,9 +228,7 @@ func (t *transfer) send(e *inbox.Entry, wasClaimed bool, now time.Time) (sent bo
 	}
 	entry := linkframe.Entry{Number: t.leases.add(t, e, now).number, Expires: e.Expires, Frame: withHeader(e.Data, flags+oneHop, id)}
 	l.Touch(now)
-	if l.KeepsTimes {
-		l.Send(frame.TypeWaited, linkframe.AppendWaited(nil, e.Stored))
-	}
+	l.Send(frame.TypeWaited, linkframe.AppendWaited(nil, e.Stored))
 	l.Send(frame.TypeEntry, entry.Append(nil))
 	return true, nil
 }

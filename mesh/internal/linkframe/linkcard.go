@@ -16,14 +16,13 @@ type LinkCard struct {
 	StoredFiles bool   // flag bit 0: the client can receive stored files
 	Legacy      bool   // flag bit 1: the client has logged in only with handshake v1
 	Erased      bool   // flag bit 2: the client has erased the card that it published
-	LetterKeys  bool   // flag bit 3: the client opens letters with letter keys
 	Card        []byte // not verified
 }
 
 // Append appends the encoded payload to dst.
 func (c *LinkCard) Append(dst []byte) []byte {
 	var flags byte
-	for bit, set := range []bool{c.StoredFiles, c.Legacy, c.Erased, c.LetterKeys} {
+	for bit, set := range []bool{c.StoredFiles, c.Legacy, c.Erased} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -32,8 +31,8 @@ func (c *LinkCard) Append(dst []byte) []byte {
 	return append(append(dst, flags), c.Card...)
 }
 
-// DecodeLinkCard decodes a payload, ignoring unknown flags. Card refers to b. The error wraps
-// frame.ErrMalformed.
+// DecodeLinkCard decodes a payload. It ignores unknown flags, such as bit 3 in the copies that release 68a70bdd has stored.
+// Card refers to b. The error wraps frame.ErrMalformed.
 func DecodeLinkCard(b []byte) (LinkCard, error) {
 	const flagsOffset = 8 + 32
 	if len(b) <= flagsOffset {
@@ -42,6 +41,6 @@ func DecodeLinkCard(b []byte) (LinkCard, error) {
 	flags := b[flagsOffset]
 	return LinkCard{
 		Number: binary.BigEndian.Uint64(b), Client: [32]byte(b[8:]), Card: b[flagsOffset+1:],
-		StoredFiles: flags&1 != 0, Legacy: flags&2 != 0, Erased: flags&4 != 0, LetterKeys: flags&8 != 0,
+		StoredFiles: flags&1 != 0, Legacy: flags&2 != 0, Erased: flags&4 != 0,
 	}, nil
 }

@@ -12,7 +12,7 @@ import (
 func FuzzDecodeLinkCard(f *testing.F) {
 	f.Add(make([]byte, 40))
 	for _, c := range []LinkCard{
-		{Number: 7, StoredFiles: true, Card: []byte("card")}, {Legacy: true}, {Erased: true}, {LetterKeys: true},
+		{Number: 7, StoredFiles: true, Card: []byte("card")}, {Legacy: true}, {Erased: true},
 	} {
 		f.Add(c.Append(nil))
 	}
@@ -24,7 +24,7 @@ func FuzzDecodeLinkCard(f *testing.F) {
 		}
 		require.NoError(t, err)
 		want := bytes.Clone(b)
-		want[40] &= 15 // unknown flags are dropped
+		want[40] &= 7 // unknown flags are dropped
 		require.Equal(t, want, c.Append(nil))
 	})
 }

@@ -135,9 +135,7 @@ func (h *Holdings) announce(client crypto.PublicKey, now time.Time) {
 		return
 	}
 	for l := range h.cfg.Network.Links() { // owners do not learn where a client without an attachment logs in
-		if l.HasMail {
-			h.tell(l.Key, client, c, now)
-		}
+		h.tell(l.Key, client, c, now)
 	}
 }
 

@@ -62,7 +62,7 @@ func (n *Network) Do(f func()) {
 
 // AddLink links with a relay that has all features.
 func (n *Network) AddLink(key crypto.PublicKey) *peering.Link {
-	info := peering.LinkInfo{Self: n.Self, Key: key, Since: time.Now(), HasCards: true, HasChannels: true, AsDurable: true}
+	info := peering.LinkInfo{Self: n.Self, Key: key, Since: time.Now(), AsDurable: true}
 	n.conns[key] = new(conn)
 	n.links[key] = peering.NewLink(n.Exec, n.conns[key], info, func(key crypto.PublicKey, points float64, _ string) {
 		n.Penalties[key] += points

@@ -46,14 +46,10 @@ type Conn interface {
 
 // LinkInfo describes a link. It does not change.
 type LinkInfo struct {
-	Self, Key   crypto.PublicKey // of this relay and the other one
-	Since       time.Time
-	Dialled     bool // by this relay
-	OnDemand    bool // it is closed when it is no longer used
-	HasCards    bool // the other relay answers CARD_QUERY
-	HasChannels bool // see handshake.FeatureMeshChannels
-	KeepsTimes  bool // see handshake.FeatureMeshTimes
-	HasMail     bool // see handshake.FeatureMeshMail
+	Self, Key crypto.PublicKey // of this relay and the other one
+	Since     time.Time
+	Dialled   bool // by this relay
+	OnDemand  bool // it is closed when it is no longer used
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
 	// then may senders be told "stored" on its word.
@@ -62,9 +58,6 @@ type LinkInfo struct {
 	// MoreDurable is set if the other relay's inbox survives a crash, and this one's does not.
 	MoreDurable bool
 }
-
-// TakesMail reports whether stored messages can move to the other relay without the risk of a loss.
-func (l *LinkInfo) TakesMail() bool { return l.AsDurable || l.HasMail }
 
 // A Link is a connection to another relay after the handshake. Its methods require the mesh's
 // lock unless they say otherwise.

@@ -226,10 +226,6 @@ func (n *Network) establish(p *relay.Port, key crypto.PublicKey, features uint32
 	}
 	l := NewLink(n.exec, p, LinkInfo{
 		Self: n.self, Key: key, Since: now, Dialled: o != nil, OnDemand: o != nil && o.onDemand,
-		HasCards:    features&handshake.FeatureMeshCards != 0,
-		HasChannels: features&handshake.FeatureMeshChannels != 0,
-		KeepsTimes:  features&handshake.FeatureMeshTimes != 0,
-		HasMail:     features&handshake.FeatureMeshMail != 0,
 		AsDurable:   features&handshake.FeatureDurable != 0 || !n.cfg.Durable,
 		MoreDurable: features&handshake.FeatureDurable != 0 && !n.cfg.Durable,
 	}, n.penalize)

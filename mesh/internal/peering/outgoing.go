@@ -26,11 +26,9 @@ type outgoing struct {
 
 // NewSession sends our challenge.
 func (o *outgoing) NewSession(p *relay.Port) (relay.Session, error) {
-	const features = handshake.FeatureMeshCards | handshake.FeatureMeshChannels | handshake.FeatureMeshTimes |
-		handshake.FeatureMeshMail
-	cfg := &handshake.DiallerConfig{Identity: o.dialer.cfg.Identity, Expect: o.expect, Features: features}
+	cfg := &handshake.DiallerConfig{Identity: o.dialer.cfg.Identity, Expect: o.expect}
 	if o.dialer.cfg.Durable {
-		cfg.Features |= handshake.FeatureDurable
+		cfg.Features = handshake.FeatureDurable
 	}
 	state, err := handshake.NewDialler(cfg)
 	if err != nil {

@@ -54,7 +54,7 @@ func (h requestHandler) storeCard(ctx context.Context, q *request, card *crypto.
 		return errTableFull
 	}
 	record := h.cardRecord(q, card)
-	if err := h.markStoredFiles(ctx, card, record); err != nil {
+	if err := h.markStoredFiles(ctx, card, record.StoredFiles); err != nil {
 		return h.stateRefusal(err)
 	}
 	_, previous := decodeCard(value)
@@ -166,9 +166,6 @@ func (h requestHandler) answerCard(q *request, r brepstore.CardRecord, mark []by
 		if r.StoredFiles {
 			answer = append(answer[:len(answer)-1], `,"stored_files":true}`...)
 		}
-		if r.LetterKeys {
-			answer = append(answer[:len(answer)-1], `,"letter_keys":true}`...)
-		}
 		if marksCard(mark, r.Card) {
 			answer = append(answer[:len(answer)-1], `,"fetches_files":true}`...)
 		}
@@ -204,18 +201,15 @@ func (*common) Replaces(ctx context.Context, state relay.State, newer, stored []
 	}
 	card, err := crypto.ParseCard(record.Card)
 	// The frame may have come from another relay, which must not be able to destroy mail.
-	return err == nil && supersedes(sealed.KeyID, old.KeyID, card, record.LetterKeys) &&
+	return err == nil && supersedes(sealed.KeyID, old.KeyID, card) &&
 		crypto.VerifyFrame(f.Sender, uint8(f.Type), f.ID, f.Payload, &f.Signature) == nil
 }
 
-// supersedes reports whether a letter with the key ID newer should replace a stored letter with the key ID stored. It
-// should if the card's publisher can open the newer letter, but perhaps not the stored letter. A stored letter that
-// the publisher can open always stays, since the newer letter may be a repeat with different content.
-func supersedes(newer, stored crypto.KeyID, card *crypto.Card, opensLetterKeys bool) bool {
-	if stored == card.KeyID() || stored == card.LetterKeyID() && opensLetterKeys {
-		return false
-	}
-	return newer == card.KeyID() || newer == card.LetterKeyID()
+// supersedes reports whether a letter with the key ID newer should replace a stored letter with the key ID stored. A stored
+// letter for the current card always stays, since the newer letter may be a repeat with different content.
+func supersedes(newer, stored crypto.KeyID, card *crypto.Card) bool {
+	isForCard := func(id crypto.KeyID) bool { return id == card.KeyID() || id == card.LetterKeyID() }
+	return isForCard(newer) && !isForCard(stored)
 }
 
 func decodeSealedFrame(b []byte) (f frame.Brep, s frame.Sealed, ok bool) {

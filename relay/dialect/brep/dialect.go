@@ -160,13 +160,6 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 	if m, ok := d.Mesh.(checkingMesh); ok {
 		m.CheckDialect(d.Identity.Public(), d.Advertise, d.SealedOnly)
 	}
-	if _, ok := d.Mesh.(cardMesh); ok {
-		// Only package mesh implements these features.
-		cfg.Features |= handshake.FeatureMeshCards | handshake.FeatureMeshTimes | handshake.FeatureMeshMail
-	}
-	if _, ok := d.Mesh.(channelMesh); ok {
-		cfg.Features |= handshake.FeatureMeshChannels
-	}
 	a, err := handshake.NewAcceptor(cfg)
 	if err != nil {
 		return nil, err

@@ -48,22 +48,11 @@ func (c *peerConn) listFeatures(answer *frame.Capabilities) {
 		add(feature, whyNot)
 	}
 
-	answer.Features = []string{
-		"receipts", "matchmaking", "rooms", "topics", "retained", "cards", "blocks", "throttle", "presence", "channels",
-		recordwire.Feature, frame.FeatureDeadlines,
-	}
+	answer.Features = []string{"channels", recordwire.Feature} // see restrictFeatures for the sessions that lack them
 	add("mesh", unless(c.dialect.Mesh != nil, reasonNoMesh))
 	add("durable", unless(c.port.Durable(c.dialect.Durable), reasonNotDurable))
 	add(logs.Feature, c.whyNoLogs())
-	addDependent(logs.SnapshotsFeature, logs.Feature, "")
-	addDependent(logs.NoticesFeature, logs.Feature, "")
-	addDependent(logs.LastingFeature, logs.Feature, "")
-	addDependent(logs.PagesFeature, logs.Feature, "")
 	addDependent(logs.DeleteFeature, logs.Feature, c.whyNoDeletions())
-	addDependent(logs.GroupsFeature, logs.Feature, "")
-	addDependent(logs.LeavingFeature, logs.Feature, "")
-	addDependent(logs.MovesFeature, logs.Feature, "")
-	addDependent(logs.ReadersFeature, logs.Feature, "")
 	add(fileframe.Feature, c.whyNoFiles())
 	addDependent(fileframe.LinksFeature, fileframe.Feature, unless(c.dialect.FileLinks, reasonNoFilePage))
 	outsiders := c.outsiders()
@@ -139,7 +128,7 @@ func unless(isAvailable bool, reason string) string {
 	return reason
 }
 
-// unavailable refuses the verb of a feature that is off. The code is that of a relay which does not know the verb.
+// unavailable refuses the verb of a feature that is off.
 func unavailable(reason string) error {
 	return &relay.Refusal{Code: relay.CodeUnknownVerb, Reason: reason}
 }

@@ -59,11 +59,11 @@ func TestUnavailableFeaturesNameTheRemedy(t *testing.T) {
 	}
 }
 
-func TestRelayWithoutLogsIgnoresTheRequestForNotices(t *testing.T) {
+func TestRelayWithoutLogsStartsNoNotices(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, r *rig) {
-		answer := r.extended(1)[0].call([]byte(`{"t":"capabilities","notices":true}`))
+		answer := r.extended(1)[0].call([]byte(`{"t":"capabilities"}`))
 		assert.Contains(t, answer, `"features"`)
-		assert.Contains(t, answer, `"notices":"it needs the feature logs"`)
+		assert.Contains(t, answer, `"delete":"it needs the feature logs"`)
 		assert.Nil(t, r.session(0).optional)
 	})
 }

@@ -22,7 +22,6 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 	}
 	rows, next, err := h.logSession().ListGroups(logstore.Listing{
 		After:    after,
-		Extended: h.getsNotices(), // other clients would take the rows of left groups for invitations
 		Blocked:  func(owner crypto.PublicKey) bool { return h.common.blocks.has(h.key, owner) },
 		Listener: h.parts().listener,
 	})

@@ -37,7 +37,6 @@ type requestHandler struct {
 type requestState struct {
 	asked   *request // the find_match that is being answered
 	visible bool     // see set_visible
-	ordered bool     // see sent.recall
 
 	keepsUp atomic.Bool // see set_pace; unlike the rest, it is read by publishers at any time
 }
@@ -233,17 +232,11 @@ func (h requestHandler) notifyMatch(n *relay.Notice) {
 }
 
 func (h requestHandler) capabilities(ctx context.Context, q *request) error {
-	if string(q.in.Get("ordered")) == "true" {
-		h.state.ordered = true
-	}
 	if h.restriction == unrestricted {
-		err := h.greetDevice(ctx, q)
-		if err == nil {
-			err = h.listenIfAsked(q)
-		}
-		if err != nil {
+		if err := h.greetDevice(ctx, q); err != nil {
 			return err
 		}
+		h.startNotices()
 	}
 	l := h.port.Limits()
 	c := frame.Capabilities{
@@ -282,10 +275,10 @@ func (h requestHandler) capabilities(ctx context.Context, q *request) error {
 	h.listLifetimes(&c.Limits)
 	switch p := h.pushes(); {
 	case h.restriction == asApplicant:
-		restrictFeatures(&c, reason.Applicant, "receipts", "cards", "durable", frame.FeatureDeadlines)
+		restrictFeatures(&c, reason.Applicant, "durable")
 		c.Features = append(c.Features, passwire.ApplicantFeature)
 	case h.restriction == asNewDevice:
-		restrictFeatures(&c, reason.NewDevice, "matchmaking", "channels")
+		restrictFeatures(&c, reason.NewDevice, "channels")
 	case p != nil:
 		c.PushKey = p.Sender.PublicKey()
 	}

@@ -39,7 +39,7 @@ func TestExpiredLetterMakesRoomAtOnce(t *testing.T) {
 			}
 		}
 		bubble(t, set, func(t *testing.T, r *rig) {
-			alice := r.loginOrdered(1)
+			alice := r.login(testenv.NumberedIdentity(1), formExtended)
 			alice.lifetime(1, 0)
 			alice.toBob(1, asLetter, 10)
 			alice.hears(1, frame.ReceiptStored)
@@ -61,7 +61,7 @@ func TestLifetimeIsOnlyForTheNextFrame(t *testing.T) {
 		limitInbox(r, relay.DialectLimits{InboxTTL: limit})
 	}
 	bubble(t, set, func(t *testing.T, r *rig) {
-		alice := r.loginOrdered(1)
+		alice := r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.lifetime(1, 3)
 		alice.toBob(1, 0, 10)
 		alice.toBob(2, 0, 10)
@@ -86,7 +86,7 @@ func TestLifetimeIsOnlyForTheNextFrame(t *testing.T) {
 
 func TestLifetimeSurvivesAQueue(t *testing.T) {
 	bubble(t, withInbox, func(t *testing.T, r *rig) {
-		alice, bob := r.loginOrdered(1), r.loginOrdered(2)
+		alice, bob := r.login(testenv.NumberedIdentity(1), formExtended), r.login(testenv.NumberedIdentity(2), formExtended)
 		alice.lifetime(1, 1)
 		alice.toBob(1, frame.FlagReceipt, 10)
 		bob.took()
@@ -98,7 +98,7 @@ func TestLifetimeSurvivesAQueue(t *testing.T) {
 func TestLifetimeOfAnotherLengthIsMalformed(t *testing.T) {
 	for _, payload := range [][]byte{nil, {1, 1}} {
 		bubble(t, withInbox, func(t *testing.T, r *rig) {
-			alice := r.loginOrdered(1)
+			alice := r.login(testenv.NumberedIdentity(1), formExtended)
 			alice.lifetime(1, payload...)
 			f := alice.took()
 			refusal, err := frame.DecodeError(f.Flags, f.Payload)

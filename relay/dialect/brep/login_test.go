@@ -64,7 +64,7 @@ func TestBadAnswers(t *testing.T) {
 				return answerTo(t, testenv.NumberedIdentity(1), challenge(t, r.dial()), version)
 			}, 1008},
 			{"made up", func(t *testing.T, r *rig, f *frame.Brep) *frame.Brep {
-				f.Payload = make([]byte, 32)
+				clear(f.Payload[8:]) // after the protocol number
 				return answerTo(t, testenv.NumberedIdentity(1), f, version)
 			}, 1008},
 			{"for the relay in the middle", func(t *testing.T, r *rig, f *frame.Brep) *frame.Brep {

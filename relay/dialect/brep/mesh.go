@@ -44,11 +44,6 @@ type cardMesh interface {
 	ShareCard(client crypto.PublicKey, local brepstore.CardRecord, done func(brepstore.CardRecord))
 }
 
-// A channelMesh is a Mesh that carries channel frames. The server calls the method.
-type channelMesh interface {
-	ForwardToEndpoint(sender *relay.Port, e relay.Endpoint, m *relay.Message) relay.Code
-}
-
 // A checkingMesh is a Mesh that compares the dialect's settings with its own.
 type checkingMesh interface {
 	CheckDialect(identity crypto.PublicKey, advertise string, sealedOnly bool)

@@ -432,10 +432,11 @@ func TestRefusedUnheard(t *testing.T) {
 			send(2) // is refused
 			b := p.comes()
 			require.EqualValues(t, 1, b.took().ID[0])
-			send(3)
+			p.alice.send(p.alice.sealed(p.bob, 3, 0, "")) // without a receipt, it need not wait for its predecessor
+			synctest.Wait()
 			p.alice.leave() // without having read any of that
 			p.alice = r.login(p.alice.id, formExtended)
-			for i, want := range []frame.ReceiptStatus{stored, refused, handedOver} {
+			for i, want := range []frame.ReceiptStatus{stored, refused} {
 				send(byte(i + 1))
 				p.alice.hears(byte(i+1), want)
 			}

@@ -138,11 +138,9 @@ func TestWhichKeyIDSupersedes(t *testing.T) {
 	card, err := crypto.NewCard(testenv.NumberedIdentity(2), 1, time.Now(), time.Now().Add(time.Hour), keys)
 	require.NoError(t, err)
 	plain, letterKey, earlier := card.KeyID(), card.LetterKeyID(), crypto.KeyID{1}
-	for _, opensLetterKeys := range []bool{false, true} {
-		require.True(t, supersedes(plain, earlier, card, opensLetterKeys))
-		require.True(t, supersedes(letterKey, earlier, card, opensLetterKeys))
-		require.False(t, supersedes(letterKey, plain, card, opensLetterKeys))
-		require.False(t, supersedes(earlier, letterKey, card, opensLetterKeys))
-		require.Equal(t, !opensLetterKeys, supersedes(plain, letterKey, card, opensLetterKeys))
-	}
+	require.True(t, supersedes(plain, earlier, card))
+	require.True(t, supersedes(letterKey, earlier, card))
+	require.False(t, supersedes(letterKey, plain, card))
+	require.False(t, supersedes(earlier, letterKey, card))
+	require.False(t, supersedes(plain, letterKey, card))
 }

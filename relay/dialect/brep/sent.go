@@ -71,11 +71,11 @@ type detail struct {
 }
 
 // recall reports whether a message that has arrived in the session s is a duplicate, and if so, returns the
-// outcome of the original. Otherwise it remembers the message from now on. In an ordered session, a message that would
-// overtake a failed one is treated like a duplicate of that, once.
+// outcome of the original. Otherwise it remembers the message from now on. A message that would overtake a failed one is
+// treated like a duplicate of that, once.
 func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bool) {
 	h, id, content := &x.history, x.hashID(m.ID), x.hashContent(m)
-	mustWait := s.requests.ordered && m.Flags&(frame.FlagReceipt|frame.FlagEphemeral) == frame.FlagReceipt
+	mustWait := m.Flags&(frame.FlagReceipt|frame.FlagEphemeral) == frame.FlagReceipt
 	n, known := h.find(id)
 	shared := known && (h.detail(n).shared || h.detail(n).owner != s.owner())
 	if known && h.entry(n).content == content {
@@ -90,7 +90,7 @@ func (x *sent) recall(m *frame.Brep, s *session) (original outcome, duplicate bo
 		// retriable refusal, a resend of these counts as a new message. If the relay merely repeated the refusal,
 		// later messages would overtake it.
 		isPersistent := h.entry(n).storeFirst || isStorable(m) && wire.IsQuiet(m.ID)
-		isNew := s.requests.ordered && isPersistent && h.detail(n).isRetriable()
+		isNew := isPersistent && h.detail(n).isRetriable()
 		if status, d := h.entry(n).status, h.detail(n); !isNew && (d.told == 0 || d.told != s.number) {
 			d.owner, d.hadRole = s.owner(), s.hasRole()
 			d.shared = shared

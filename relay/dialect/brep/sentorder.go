@@ -45,10 +45,10 @@ func (d detail) isRetriable() bool { return isTemporary(d.code) || d.told != 0 &
 func (e *entry) isOrderedWith(other *entry) bool { return e.storeFirst || !other.storeFirst }
 
 // checkTurn refuses the message that has just arrived if it must wait for its predecessor and the predecessor has
-// failed. Otherwise, if it is a storable message of an ordered session, checkTurn gives it a turn.
+// failed. Otherwise, if it is a storable message, checkTurn gives it a turn.
 func (x *sent) checkTurn(m *frame.Brep, n uint16, s *session, mustWait bool) (o outcome, refused bool) {
 	if !mustWait || x.failing == 0 || !x.followsFailure(n, s) {
-		if s.requests.ordered && isStorable(m) {
+		if isStorable(m) {
 			x.giveTurn(x.history.entry(n), s, mustWait)
 		}
 		return outcome{}, false
@@ -107,7 +107,7 @@ func (x *sent) mayRetry(n uint16) bool {
 	return true
 }
 
-// An openTurn belongs to a direct message of an ordered session whose first outcome is pending.
+// An openTurn belongs to a direct message whose first outcome is pending.
 type openTurn struct {
 	id    uint64 // id and to are as in entry
 	to    uint32

@@ -19,15 +19,13 @@ func TestOnlyMessagesBehindAFailedOneAreRefused(t *testing.T) {
 	temporary := errors.New("the database is down")
 	for _, c := range []struct {
 		name      string
-		isOrdered bool
 		failure   error // of the first message, which is for bob
 		to        *crypto.Identity
 		isRefused bool
 	}{
-		{name: "same recipient", isOrdered: true, failure: temporary, to: bob, isRefused: true},
-		{name: "other recipient", isOrdered: true, failure: temporary, to: carol},
-		{name: "unordered session", failure: temporary, to: bob},
-		{name: "final refusal", isOrdered: true, failure: &relay.Refusal{Code: relay.CodeDenied}, to: bob},
+		{name: "same recipient", failure: temporary, to: bob, isRefused: true},
+		{name: "other recipient", failure: temporary, to: carol},
+		{name: "final refusal", failure: &relay.Refusal{Code: relay.CodeDenied}, to: bob},
 	} {
 		var isFailing atomic.Bool
 		isFailing.Store(true)
@@ -43,9 +41,6 @@ func TestOnlyMessagesBehindAFailedOneAreRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, withPolicy, func(t *testing.T, r *rig) {
 				sender := r.login(testenv.NumberedIdentity(1), formExtended)
-				if c.isOrdered {
-					sender.ask(`{"t":"capabilities","req":1,"ordered":true}`)
-				}
 				first := sender.sealed(bob, 1, frame.FlagReceipt, "first")
 				second := sender.sealed(c.to, 2, frame.FlagReceipt, "second")
 				sender.send(first)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
+	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/brep/internal/filesession"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -210,7 +212,7 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	}
 	answer, err := s.acceptor.Receive(f)
 	if err != nil {
-		return refusal(err)
+		return s.refuseHandshake(err)
 	}
 	if s.acceptor.AwaitsToken() {
 		s.port.RaiseUnreadyLimit(handshake.MaxTokenFrame)
@@ -279,13 +281,23 @@ func (s *session) authenticate(ctx context.Context, f *frame.Brep) error {
 	return nil
 }
 
-// refusal returns an error of the handshake as what the peer may see of it.
-func refusal(err error) error {
+// refuseHandshake turns an error of the handshake into what the peer may see of it.
+func (s *session) refuseHandshake(err error) error {
 	var he *handshake.Error
-	if errors.As(err, &he) {
-		return &relay.Refusal{Code: relay.Code(he.Code), Err: err}
+	if !errors.As(err, &he) {
+		return err
 	}
-	return err
+	r := &relay.Refusal{Code: relay.Code(he.Code), Err: err}
+	switch {
+	case errors.Is(err, protocol.ErrOlder):
+		r.Reason = reason.TooOld
+	case errors.Is(err, protocol.ErrNewer):
+		r.Reason = reason.TooNew
+	default:
+		return r
+	}
+	s.replyError(relay.ID{}, r.Code, r.Reason) // on TCP, the end of a connection carries no reason
+	return r
 }
 
 // Close tells the peer of an extended session why it ends.

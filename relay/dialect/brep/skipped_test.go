@@ -25,7 +25,8 @@ func (r *rig) streamTo(to *peer, sender byte) *stream {
 	return &stream{peer: r.login(testenv.NumberedIdentity(sender), formExtended), to: to}
 }
 
-// stored sends n letters, and returns how many of them have been stored.
+// stored sends up to n letters, and returns how many of them have been stored. It stops at a refusal, and the next call
+// repeats the refused letter.
 func (s *stream) stored(n int) (stored int) {
 	sealed := frame.Sealed{Recipient: s.to.id.Public(), Suite: 2, Sealed: make([]byte, 32+16+s.size)}
 	f := s.frame(frame.TypeSealed, sealed.Append(nil))
@@ -38,9 +39,11 @@ func (s *stream) stored(n int) (stored int) {
 		for receipt.ID != f.ID { // others are about earlier letters
 			receipt, _ = frame.DecodeReceipt(s.took().Payload)
 		}
-		if receipt.Status == frame.ReceiptStored {
-			stored++
+		if receipt.Status != frame.ReceiptStored {
+			s.number--
+			break
 		}
+		stored++
 	}
 	return stored
 }
@@ -67,7 +70,7 @@ func withLimitedInbox(l relay.DialectLimits) func(*rig) {
 
 func TestSkippedLettersLeaveTheirSenderAWindow(t *testing.T) {
 	bubble(t, withInbox, func(t *testing.T, r *rig) {
-		bob := r.loginOrdered(2)
+		bob := r.login(testenv.NumberedIdentity(2), formExtended)
 		bob.leave()
 		alice := r.streamTo(bob, 1)
 		require.Equal(t, 1000, alice.stored(1001))
@@ -93,7 +96,7 @@ func TestSkippedLettersDoNotFillAnInbox(t *testing.T) {
 		{InboxBytes: 5000, InboxSenderBytes: 2500},
 	} {
 		bubble(t, withLimitedInbox(limits), func(t *testing.T, r *rig) {
-			bob := r.loginOrdered(2)
+			bob := r.login(testenv.NumberedIdentity(2), formExtended)
 			from := func(sender byte) *stream {
 				s := r.streamTo(bob, sender)
 				s.size = 1000
@@ -120,7 +123,7 @@ func TestRoomForSkippedLettersEndsWithThem(t *testing.T) {
 		"expired":      func(*peer, frame.Brep) { time.Sleep(3 * time.Minute) },
 	} {
 		bubble(t, withLimitedInbox(relay.DialectLimits{InboxMessages: 2}), func(t *testing.T, r *rig) {
-			alice, bob := r.loginOrdered(1), r.loginOrdered(2)
+			alice, bob := r.login(testenv.NumberedIdentity(1), formExtended), r.login(testenv.NumberedIdentity(2), formExtended)
 			alice.lifetime(1, 0)
 			alice.toBob(1, asLetter, 10)
 			f := bob.took()

@@ -30,12 +30,6 @@ func (s *session) StandbyRank() standby.Rank {
 	return standby.Reading
 }
 
-// IsLocalOnly implements standby.Session. A yielding session that logged in without FlagLoginSecondary is not local only, because
-// it is waiting for the answer to a file, which may come from another relay. The Go client of 0536fc56 logs in like that.
-func (s *session) IsLocalOnly() bool {
-	return s.StandbyRank() == standby.Yielding && s.options&frame.FlagLoginSecondary != 0
-}
-
 func (s *session) isStandby() bool { return s.StandbyRank() != standby.None }
 
 // hasRole and isPrimary may be called from any goroutine.

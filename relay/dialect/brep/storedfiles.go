@@ -13,34 +13,22 @@ import (
 // (spec native.md, "Files for an absent recipient"). The version is in the name of the bucket.
 //
 //	key     the identity, 32 bytes
-//	value   when the card ends, as in cardsBucket ‖ the card's key id, if the client also opens letter keys
-//	        ‖ 00, if it does that but receives no stored files
+//	value   when the card ends, as in cardsBucket
 //
-// The two flags, stored_files and letter_keys, share one value because of older nodes in a cluster. A node that knows
-// only stored_files overwrites the value at each put_card, and thereby clears letter_keys.
+// brepstore.LoadCard also reads the longer values of release 68a70bdd.
 const storedFilesBucket = brepstore.StoredFilesBucket
 
-// cardRecord returns a card together with the flags of its put_card request. A secondary session cannot declare letter_keys for
-// the session that reads the letters, unless both are workers. Workers never get stored_files, because they refuse all files.
+// cardRecord returns a card together with the flag of its put_card request. Workers never get stored_files, because they
+// refuse all files.
 func (h requestHandler) cardRecord(q *request, card *crypto.Card) brepstore.CardRecord {
 	storedFiles, _ := q.in.Get("stored_files").Bool()
-	letterKeys, _ := q.in.Get("letter_keys").Bool()
-	isWorker := h.standby == standby.Working
-	letterKeys = letterKeys && storedFiles && (!h.secondary || isWorker)
-	storedFiles = storedFiles && !isWorker
-	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles, LetterKeys: letterKeys}
+	return brepstore.CardRecord{Card: card.Bytes(), StoredFiles: storedFiles && h.standby != standby.Working}
 }
 
-// markStoredFiles sets or clears the mark of a card's identity, as the flags of r say.
-func (h requestHandler) markStoredFiles(ctx context.Context, card *crypto.Card, r brepstore.CardRecord) error {
-	state, identity, on := h.port.State(), card.Identity(), r.StoredFiles || r.LetterKeys
+// markStoredFiles sets or clears the mark of a card's identity.
+func (h requestHandler) markStoredFiles(ctx context.Context, card *crypto.Card, on bool) error {
+	state, identity := h.port.State(), card.Identity()
 	key, value := string(identity[:]), encodeTime(card.NotAfter())
-	if id := card.KeyID(); r.LetterKeys {
-		value = append(value, id[:]...)
-	}
-	if !r.StoredFiles {
-		value = append(value, 0)
-	}
 	old, known, err := state.Get(ctx, storedFilesBucket, key)
 	switch {
 	case err != nil, !on && !known, on && bytes.Equal(old, value):

@@ -61,12 +61,6 @@ func limitInbox(r *rig, l relay.DialectLimits) {
 	r.server.Limits.Dialects = map[string]relay.DialectLimits{r.Name(): l}
 }
 
-func (r *rig) loginOrdered(n byte) *peer {
-	p := r.login(testenv.NumberedIdentity(n), formExtended)
-	p.ask(`{"t":"capabilities","req":1,"ordered":true}`)
-	return p
-}
-
 // toBob sends a message to the identity numbered 2.
 func (p *peer) toBob(id byte, flags uint8, size int) {
 	p.send(p.sealed(testenv.NumberedIdentity(2), id, flags, strings.Repeat("x", size)))
@@ -105,7 +99,7 @@ func TestSmallerLetterDoesNotPassOneWithoutRoom(t *testing.T) {
 				}
 			}
 			bubble(t, set, func(t *testing.T, r *rig) {
-				alice := r.loginOrdered(1)
+				alice := r.login(testenv.NumberedIdentity(1), formExtended)
 				for id, size := range []int{10, 1900, 10, 10} {
 					alice.toBob(byte(id+1), asLetter, size)
 				}
@@ -144,7 +138,7 @@ func TestLetterDoesNotPassAPendingPutThatFails(t *testing.T) {
 		relay.CodeGoingAway:   inbox.ErrClosed,
 	} {
 		bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-			store, alice := r.server.Inbox.(*heldStore), r.loginOrdered(1)
+			store, alice := r.server.Inbox.(*heldStore), r.login(testenv.NumberedIdentity(1), formExtended)
 			for id := range byte(3) {
 				alice.toBob(id+1, asLetter, 10)
 			}
@@ -177,7 +171,7 @@ func TestLetterIsNotHandedOverAfterAPutThatFailsDuringThePolicy(t *testing.T) {
 			<-proceed
 			return nil
 		}
-		alice, bob := r.loginOrdered(1), r.loginOrdered(2)
+		alice, bob := r.login(testenv.NumberedIdentity(1), formExtended), r.login(testenv.NumberedIdentity(2), formExtended)
 		proceed <- struct{}{}
 		alice.toBob(1, asLetter, 10)
 		alice.toBob(2, frame.FlagReceipt, 10)
@@ -195,7 +189,7 @@ func TestControlDoesNotHideARefusedLetter(t *testing.T) {
 		limitInbox(r, relay.DialectLimits{InboxBytes: 2000})
 	}
 	bubble(t, set, func(t *testing.T, r *rig) {
-		alice := r.loginOrdered(1)
+		alice := r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 3000)
 		alice.isRefused(1, relay.CodeInboxFull, false)
 		alice.toBob(2, asControl, 10)
@@ -209,7 +203,7 @@ func TestControlDoesNotHideARefusedLetter(t *testing.T) {
 
 func TestFinalRefusalNeitherBlocksNorHides(t *testing.T) {
 	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-		store, alice := r.server.Inbox.(*heldStore), r.loginOrdered(1)
+		store, alice := r.server.Inbox.(*heldStore), r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 10)
 		alice.toBob(2, asLetter, 10)
 		store.decide(0, inbox.ErrExpired)
@@ -230,14 +224,14 @@ func TestFinalRefusalNeitherBlocksNorHides(t *testing.T) {
 
 func TestLettersWithoutRoomAreNewAfterAReconnect(t *testing.T) {
 	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-		store, alice := r.server.Inbox.(*heldStore), r.loginOrdered(1)
+		store, alice := r.server.Inbox.(*heldStore), r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 10)
 		alice.toBob(2, asLetter, 10)
 		alice.leave()
 		store.decide(0, inbox.ErrSenderQuota)
 		store.decide(1, nil)
 
-		alice = r.loginOrdered(1)
+		alice = r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 10)
 		alice.toBob(2, asLetter, 10)
 		store.decide(2, nil)
@@ -250,7 +244,7 @@ func TestLettersWithoutRoomAreNewAfterAReconnect(t *testing.T) {
 // If the relay repeated the refusal that it remembers, the third letter would pass the first.
 func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 	bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-		store, alice := r.server.Inbox.(*heldStore), r.loginOrdered(1)
+		store, alice := r.server.Inbox.(*heldStore), r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 10)
 		store.decide(0, inbox.ErrSenderQuota)
 		alice.isRefused(1, relay.CodeQuota, false)
@@ -261,7 +255,7 @@ func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 		alice.hears(2, frame.ReceiptStored)
 		alice.leave()
 
-		alice = r.loginOrdered(1)
+		alice = r.login(testenv.NumberedIdentity(1), formExtended)
 		alice.toBob(1, asLetter, 10)
 		alice.toBob(3, asLetter, 10)
 		store.decide(2, nil)
@@ -277,7 +271,7 @@ func TestOvertakenLetterIsNewAfterAReconnect(t *testing.T) {
 func TestRepeatOfAMessageThatWasDroppedAfterItsHandover(t *testing.T) {
 	for _, isNotice := range []bool{true, false} {
 		bubble(t, withHeldStore, func(t *testing.T, r *rig) {
-			store, alice, bob := r.server.Inbox.(*heldStore), r.loginOrdered(1), r.loginOrdered(2)
+			store, alice, bob := r.server.Inbox.(*heldStore), r.login(testenv.NumberedIdentity(1), formExtended), r.login(testenv.NumberedIdentity(2), formExtended)
 			first := alice.sealed(bob.id, 1, asControl, "first")
 			first.ID = wire.MarkQuiet(first.ID, isNotice)
 			expect := func(status frame.ReceiptStatus) {

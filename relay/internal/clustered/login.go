@@ -39,9 +39,7 @@ func (l *login) row() cluster.Row {
 	for _, e := range l.endpoints {
 		b = b.ID(e.endpoint).Uint(uint64(e.since))
 	}
-	if l.standby != standby.None || l.device != [16]byte{} {
-		b = b.Uint(uint64(l.standby)).ID(l.device)
-	}
+	b = b.Uint(uint64(l.standby)).ID(l.device)
 	return cluster.Row{Node: l.node, ID: l.id, Passive: l.secondary, Value: b}
 }
 
@@ -55,8 +53,8 @@ func decodeLogin(row cluster.Row) *login {
 	for n := d.Uint(); n > 0 && d.OK(); n-- {
 		l.endpoints = append(l.endpoints, binding{d.ID(), int64(d.Uint())})
 	}
-	l.standby = standby.Rank(d.Uint()) // None if the row ends here
-	l.device = d.ID()                  // likewise zero
+	l.standby = standby.Rank(d.Uint())
+	l.device = d.ID()
 	return l
 }
 

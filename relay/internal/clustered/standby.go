@@ -31,17 +31,6 @@ func (all logins) isNext(l *login) bool {
 	return next == l
 }
 
-// mustYield reports whether a standby login that is not secondary has to give up the role. A node of an earlier
-// release adds an ordinary login without replacing it, if the dialect lets sessions share an address.
-func (all logins) mustYield(l *login) bool {
-	for _, other := range all {
-		if !other.secondary && !other.replaced && other.standby == standby.None && other != l {
-			return true
-		}
-	}
-	return l.replaced
-}
-
 // giveRole makes a standby login the consumer, and returns the other logins that it has changed.
 func (all logins) giveRole(l *login) (changed logins) {
 	if holder := all.consumer(); holder != nil {
@@ -55,8 +44,8 @@ func (all logins) giveRole(l *login) (changed logins) {
 // reconcile takes the next step for a local standby session. The caller holds the set's lock, and has read the
 // logins under it. Each change of a login leads to another call.
 func (cs *Claims) reconcile(cl *claim, all logins) {
-	if cl.standby == standby.Working {
-		cl.setWorking(!all.hasOtherConsumer())
+	if cl.standby == standby.Working && !all.hasOtherConsumer() {
+		cl.startWorking()
 	}
 	switch own := all.find(cs.self, cl.id); {
 	case own == nil:
@@ -69,7 +58,7 @@ func (cs *Claims) reconcile(cl *claim, all logins) {
 		})
 	case own.secondary:
 		cl.setRole(false)
-	case all.mustYield(own):
+	case own.replaced:
 		cs.yield(cl)
 	case !all.handingOver():
 		cl.setRole(true)
@@ -158,14 +147,14 @@ func (cl *claim) setRole(primary bool) {
 	cl.endWait()
 }
 
-// setWorking decides whether a worker gets jobs.
-func (cl *claim) setWorking(works bool) {
+// startWorking lets a worker get jobs. That lasts, because a pool admits no other consumer.
+func (cl *claim) startWorking() {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	if cl.attached && works != cl.works {
-		cl.session.Recipient.SetWorking(works)
+	if cl.attached && !cl.works {
+		cl.session.Recipient.StartWorking()
 	}
-	cl.works = works
+	cl.works = true
 }
 
 // nextDecision returns a channel that the next call of setRole closes.

@@ -54,13 +54,12 @@ type Claim struct {
 
 	Reject, Share, Secondary, Unproven bool
 
-	Standby   standby.Rank // requires Secondary
-	LocalOnly bool         // requires Standby; see standby.Session
-	Peer      pool.Peer    // for standby.Working
+	Standby standby.Rank // requires Secondary
+	Peer    pool.Peer    // for standby.Working
 
 	// Granted means that the servers which share the inbox have decided the claim. The session then replaces no other
 	// session. Unless Consumes is set, it gets only copies until it is promoted. Unless Works is set, a worker gets
-	// no jobs until SetWorking is called.
+	// no jobs until StartWorking is called.
 	Granted, Consumes, Works bool
 
 	counted bool // against the limit on takeovers
@@ -72,8 +71,6 @@ type standing struct {
 	weak     bool
 	strength uint8
 	standby  standby.Rank
-
-	localOnly bool
 }
 
 // A Standing describes the session that consumes an inbox, on whichever server it is.

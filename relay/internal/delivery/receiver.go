@@ -2,14 +2,15 @@ package delivery
 
 import (
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/relay/internal/standby"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
-// A receiver is a consumer without Claim.LocalOnly. For the Remote, an address without a receiver is absent, since its
+// A receiver is a consumer that is not yielding. For the Remote, an address without a receiver is absent, since its
 // receiver may be on another server. Any consumer has the first choice of the messages on this one.
 
 // isReceiver may be called on nil. The caller holds the recipient's lock.
-func (s *Session) isReceiver() bool { return s != nil && !s.standing.localOnly }
+func (s *Session) isReceiver() bool { return s != nil && s.standing.standby != standby.Yielding }
 
 func (rc *recipient) hasReceiver() bool {
 	rc.mu.Lock()

@@ -54,7 +54,7 @@ func (s *Session) tell(notice []byte) {
 func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 	rc.order.Lock()
 	defer rc.order.Unlock()
-	if (c.Consumes || !c.Granted) && !c.LocalOnly {
+	if (c.Consumes || !c.Granted) && c.Standby != standby.Yielding {
 		rc.prepareRemote()
 	}
 	rc.mu.Lock()
@@ -62,7 +62,7 @@ func (rc *recipient) attachStandby(s *Session, c *Claim) error {
 		rc.mu.Unlock()
 		return err
 	}
-	s.standing = standing{standby: c.Standby, localOnly: c.LocalOnly}
+	s.standing = standing{standby: c.Standby}
 	if s.isWorker() {
 		rc.joinPool(s, c)
 	}

@@ -63,12 +63,7 @@ func (rc *recipient) readerDone() <-chan struct{} {
 	return rc.reader.done
 }
 
-// SetWorking starts or ends a worker, as the servers that share the inbox have decided. It may be called from any goroutine.
-func (s *Session) SetWorking(works bool) {
-	if w := s.Worker(); works {
-		w.Start(nil)
-	} else if w.IsStarted() { // a node of an earlier release has admitted an ordinary session
-		w.Leave()
-		s.conn.End(&msg.Refusal{Code: msg.CodeGoingAway, Reason: "another session has taken over the letters of this pool"})
-	}
+// StartWorking starts a worker, as the servers that share the inbox have decided. It may be called from any goroutine.
+func (s *Session) StartWorking() {
+	s.Worker().Start(nil)
 }

@@ -76,13 +76,6 @@ func (w *Worker) Start(formerDone <-chan struct{}) {
 	signal(w.wake)
 }
 
-// IsStarted reports whether Start has been called.
-func (w *Worker) IsStarted() bool {
-	w.dispatcher.mu.Lock()
-	defer w.dispatcher.mu.Unlock()
-	return w.started
-}
-
 // Take sets how many unanswered jobs the worker wants.
 func (w *Worker) Take(window uint32) {
 	d := w.dispatcher

@@ -22,9 +22,6 @@ type Session interface {
 	// StandbyRank is called when the session makes a claim with Secondary set.
 	StandbyRank() Rank
 
-	// IsLocalOnly reports whether the session wants no messages from other relays, where its key may have a receiver.
-	IsLocalOnly() bool
-
 	// RoleChanged is called during the claim, and whenever the session gets or loses the role, including when it
 	// ends. It returns a binary message that tells the peer. It runs under the locks of delivery, on any
 	// goroutine, and must not use the Port.

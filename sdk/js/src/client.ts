@@ -129,7 +129,7 @@ export class Client extends Emitter<ClientEvents> {
   /** @internal */
   readonly links = new LogLinks(this.pacer);
   /** @internal */
-  readonly relay = new Capabilities((answer) => this.logins.adopt(answer), (err) => this.logins.session?.abandon(err));
+  readonly relay = new Capabilities((answer) => this.logins.adopt(answer));
   /** @internal */
   readonly groupKeys: Groups;
   private readonly filesOut: FileSender;

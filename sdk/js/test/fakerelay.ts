@@ -1,7 +1,8 @@
 // A relay in this process that does as a test says, good or evil.
 
-import { type Bytes, base64, concat, hex, random, u16, u32, utf8 } from '../src/util/bytes.js';
+import { type Bytes, base64, concat, hex, u16, u32, utf8 } from '../src/util/bytes.js';
 import { Client, type ClientOptions, Identity, type WebSocketClass } from '../src/index.js';
+import { numbered } from '../src/session/handshake.js';
 import { decodeFrame, encodeFrame, type Frame, newFrame, Type } from '../src/wire/frame.js';
 
 type Handler = (event: { data?: ArrayBuffer | string; code?: number; reason?: string }) => void;
@@ -37,15 +38,10 @@ export class FakeConn {
     await this.frame(Type.pong, before);
   }
 
-  /**
-   * Answers a request with fields, or refuses it. An answer to `capabilities` lists records as unavailable, or a client would
-   * take the relay for too old.
-   */
+  /** Answers a request with fields, or refuses it. */
   respond(f: Frame, fields: object): void {
     const { req, t } = JSON.parse(new TextDecoder().decode(f.payload)) as { req: number; t: string };
-    const given = (fields as { unavailable?: object }).unavailable;
-    const unavailable = t === 'capabilities' ? { records: 'this relay is a fake', ...given } : undefined;
-    this.send(Type.response, { payload: utf8(JSON.stringify({ t, req, ok: true, ...fields, unavailable })) });
+    this.send(Type.response, { payload: utf8(JSON.stringify({ t, req, ok: true, ...fields })) });
   }
 
   error(code: number, sentence = '', id?: Bytes): void {
@@ -109,7 +105,6 @@ export class FakeRelay {
   readonly url = 'ws://fake.example/';
   readonly conns: FakeConn[] = [];
   cards = new Map<string, Bytes>();
-  readonly opensLetterKeys = new Set<string>();
   /** How much of what clients send has not left. */
   buffered = 0;
   private waiting: (() => void)[] = [];
@@ -146,7 +141,7 @@ export class FakeRelay {
   /** Begins with a socket, and returns what takes its messages. */
   async greet(socket: FakeSocket): Promise<(data: Bytes) => Promise<void>> {
     const { version = 2, durable = true, challenge = (f: Frame) => f, confirm = (f: Frame) => f } = this.behave;
-    const c = random(32);
+    const c = numbered();
     const conn = new FakeConn(socket, this);
     const first = newFrame(Type.handshake, { payload: c, ...(version === 2 && { sender: this.identity.public }) });
     conn.raw(encodeFrame(challenge(first)));
@@ -176,15 +171,14 @@ export class FakeRelay {
   private async take(f: Frame, conn: FakeConn): Promise<void> {
     conn.take(f);
     if (this.behave.onFrame?.(f, conn) === true || f.type !== Type.request) return;
-    const { t, req, key, card, letter_keys } = JSON.parse(new TextDecoder().decode(f.payload)) as Record<string, string>;
+    const { t, req, key, card } = JSON.parse(new TextDecoder().decode(f.payload)) as Record<string, string>;
     if (t === 'put_card') {
       this.cards.set(hex(f.sender), Uint8Array.from(atob(card!), (x) => x.charCodeAt(0)));
-      if (letter_keys) this.opensLetterKeys.add(hex(f.sender));
       conn.respond(f, {});
     } else if (t === 'put_lasting_card' || t === 'get_record') {
       conn.respond(f, {});
     } else if (t === 'get_card' && this.cards.has(key!)) {
-      conn.respond(f, { card: base64(this.cards.get(key!)!), letter_keys: this.opensLetterKeys.has(key!) });
+      conn.respond(f, { card: base64(this.cards.get(key!)!) });
     } else if (t === 'get_card') {
       conn.send(Type.response, { payload: utf8(JSON.stringify({ req, ok: false, code: 'not-found', msg: 'not-found' })) });
     }

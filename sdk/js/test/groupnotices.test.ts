@@ -37,7 +37,7 @@ test('the first request of a connection asks for notices', async () => {
   const { WebSocket, sent } = recorded();
   await newClient(relay, { WebSocket, visible: true });
   const first = sent.find((f) => f.type === Type.request)!;
-  assert.deepEqual(requestIn(first), { t: 'capabilities', notices: true, ordered: true, req: 1 });
+  assert.deepEqual(requestIn(first), { t: 'capabilities', req: 1 });
 });
 
 const sessions: Record<string, (team: Team) => Promise<Mate>> = {

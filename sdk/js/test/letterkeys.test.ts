@@ -113,7 +113,7 @@ test('a letter that is damaged or signed by another is refused, whether or not i
   }
 });
 
-test("only the application's letters have a letter key, and only with the relay's flag", async (t) => {
+test("only the application's letters have a letter key", async (t) => {
   const seen: string[] = [];
   let names = '';
   const { relay, client } = await withFakeRelay(t, {
@@ -126,10 +126,9 @@ test("only the application's letters have a letter key, and only with the relay'
       conn.receipt(f.id, ReceiptStatus.stored);
     },
   });
-  const [recipient, older] = [await relay.client(), await relay.client()];
-  t.after(() => Promise.all([recipient.close(), older.close()]));
-  await Promise.all([client.connect(), recipient.connect(), older.connect()]);
-  relay.opensLetterKeys.delete(older.key);
+  const recipient = await relay.client();
+  t.after(() => recipient.close());
+  await Promise.all([client.connect(), recipient.connect()]);
   const to = recipient.key;
   const take = async (work: Promise<unknown>): Promise<string> => {
     await work;
@@ -141,9 +140,8 @@ test("only the application's letters have a letter key, and only with the relay'
 
   assert.equal(await take(Promise.all([client.send(to, 'x'), client.send(to, 'x', { idempotencyKey: '1' })])), 'aa');
   assert.equal(await take(client.sendBatch([{ to, body: 'x' }, { to, body: 'x', idempotencyKey: '2' }])), 'aa');
-  assert.equal(await take(Promise.all([client.send(older.key, 'x'), client.send(older.key, 'x')])), 'bc');
   const aboutGroups = await take(client.invite(await client.createGroup(), to));
-  assert.match(aboutGroups, /^de?f?$/);
+  assert.match(aboutGroups, /^bc?d?$/);
 });
 
 test('a token confirms only its own letter', async (t) => {

@@ -1,17 +1,18 @@
-// A client stops at a relay that is too old, but not at other relays that lack features.
+// A client stops at a relay with another protocol number, but not at relays that lack features.
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, test } from 'node:test';
-import { fromUTF8, utf8 } from '../src/util/bytes.js';
+import { type Bytes, fromUTF8, random, utf8 } from '../src/util/bytes.js';
 import { Channels } from '../src/channel/index.js';
 import { openLog } from '../src/history/index.js';
 import { Identity, type WebSocketClass } from '../src/index.js';
 import { Links, passOf } from '../src/links/index.js';
 import { offerIdentity } from '../src/pairing/index.js';
+import { numbered, protocolNumber } from '../src/session/handshake.js';
 import { Type } from '../src/wire/frame.js';
-import { changingCapabilities, filtered } from './groupsetup.js';
+import { filtered } from './groupsetup.js';
 import { collect, Disk, withFakeRelay } from './helpers.js';
 import { closeClients, idleClient, newClient, scratch, startRelay, until } from './relay.js';
 
@@ -22,17 +23,20 @@ after(() => relay.stop());
 const tooOld = {
   code: 'unsupported-version',
   detail: 'relay-too-old',
-  message: 'unsupported-version: the relay is too old for this client; upgrade the relay to release 0536fc56 or later',
+  message: 'unsupported-version: the relay is too old for this client; upgrade the relay',
 };
+const tooNew = { code: 'denied', detail: 'client-too-old', message: 'denied: this client is too old for the relay; upgrade the client' };
 
-function without(feature: string): WebSocketClass {
-  return changingCapabilities((answer) => ({ ...answer, features: answer.features.filter((name) => name !== feature) }));
+function withChallenge(payload: Bytes): WebSocketClass {
+  return filtered((f, pass) => pass(f.type === Type.handshake ? { ...f, payload } : f));
 }
 
-for (const feature of ['records', 'readers']) {
-  test(`a relay that does not know ${feature} ends the client with one error`, async () => {
+for (const [stated, challenge, refusal] of [
+  ['no', random(32), tooOld], ['a lower', numbered(protocolNumber - 1), tooOld], ['a higher', numbered(protocolNumber + 1), tooNew],
+] as const) {
+  test(`a relay with ${stated} protocol number ends the client with one error`, async () => {
     let dials = 0;
-    const WebSocket = class extends without(feature) {
+    const WebSocket = class extends withChallenge(challenge) {
       constructor(url: string) {
         super(url);
         dials++;
@@ -48,10 +52,10 @@ for (const feature of ['records', 'readers']) {
       new Channels(client).listen('test', () => true),
       client.connect(),
     ];
-    await Promise.all(calls.map((call) => assert.rejects(call, tooOld)));
-    await assert.rejects(client.connect(), tooOld);
-    await assert.rejects(client.capabilities(), tooOld);
-    assert.deepEqual(ends.map(({ error, retryIn }) => [error.detail, retryIn]), [['relay-too-old', undefined]]);
+    await Promise.all(calls.map((call) => assert.rejects(call, refusal)));
+    await assert.rejects(client.connect(), refusal);
+    await assert.rejects(client.capabilities(), refusal);
+    assert.deepEqual(ends.map(({ error, retryIn }) => [error.detail, retryIn]), [[refusal.detail, undefined]]);
     assert.deepEqual([dials, logins, errors], [1, [], []]);
   });
 }
@@ -67,7 +71,7 @@ test('letters in both directions outlast a relay that is too old', async () => {
   await first.close();
   await bob.send(first.key, 'incoming', { until: 'stored' });
 
-  const refused = idleClient(relay, { ...options, WebSocket: without('records') });
+  const refused = idleClient(relay, { ...options, WebSocket: withChallenge(random(32)) });
   await assert.rejects(refused.connect(), tooOld);
   const next = idleClient(relay, options);
   const [annGot, bobGot] = [collect(next, 'message'), collect(bob, 'message')];
@@ -76,7 +80,7 @@ test('letters in both directions outlast a relay that is too old', async () => {
   assert.deepEqual([annGot[0]!.text, bobGot[1]!.text], ['incoming', 'outgoing']);
 });
 
-test('a relay without logs is not too old', async (t) => {
+test('a relay without logs has records', async (t) => {
   const plain = await startRelay(['--no-logs']);
   t.after(() => plain.stop());
   const client = await newClient(plain);
@@ -85,7 +89,7 @@ test('a relay without logs is not too old', async (t) => {
   assert.ok(client.connected);
 });
 
-test('a private relay is not too old for an applicant or a new device', async (t) => {
+test('an applicant and a new device stay connected without records', async (t) => {
   const token = 'Qm7vXk2pLr9sTz4wNc8dHf3jYb6gUa5e';
   const tokens = join(scratch(), 'tokens');
   writeFileSync(tokens, token, { mode: 0o600 });
@@ -102,7 +106,7 @@ test('a private relay is not too old for an applicant or a new device', async (t
   }
 });
 
-test('a relay with only handshake v1 is not too old', async (t) => {
+test('a relay with only handshake v1 needs no protocol number', async (t) => {
   const { relay: legacy, client } = await withFakeRelay(t, { version: 1 }, { allowLegacy: true, standby: true });
   await client.connect();
   await client.claimPrimary();

@@ -75,7 +75,6 @@ test('workers share the jobs of one sender, and each job runs once', async () =>
   await sent;
   assert.deepEqual(workers.flatMap((w) => texts(w.letters)).toSorted(), jobs.toSorted());
   assert.deepEqual(workers.flatMap((w) => w.errors), []);
-  assert.equal((await producer.requests.ask('get_card', { key: pool.key })).letter_keys, true);
 });
 
 test('the relay counts the attempts across workers, and other jobs pass one that waits', async () => {

@@ -219,10 +219,10 @@ test('close hands over no letters while it waits', async (t) => {
 });
 
 /** Returns a client whose relay answers each letter with a status, and a function that lists the frames of letters. */
-async function withAnswer(t: TestContext, status: number, behave: Behaviour & { features?: string[]; legacy?: boolean } = {}) {
+async function withAnswer(t: TestContext, status: number, behave: Behaviour & { legacy?: boolean } = {}) {
   const onFrame = (f: Frame, conn: FakeConn): boolean => {
     if (isLetter(f.type)) conn.receipt(f.id, status);
-    if (requestIn(f).t === 'capabilities') conn.respond(f, { features: behave.features });
+    if (requestIn(f).t === 'capabilities') conn.respond(f, {});
     if (requestIn(f).t !== 'get_card' || !behave.legacy) return false;
     conn.respond(f, { legacy: true });
     return true;
@@ -236,13 +236,12 @@ async function withAnswer(t: TestContext, status: number, behave: Behaviour & { 
 
 for (const durable of [true, false]) {
   test(`which letters are stored first at a relay that is durable: ${durable}, and handed is a result`, async (t) => {
-    const { relay, client, frames } = await withAnswer(t, ReceiptStatus.handed, { durable });
+    const { client, frames } = await withAnswer(t, ReceiptStatus.handed, { durable });
     const choices: SendOptions[] = [{}, { until: 'stored' }, { protection: 'signed' }, { ephemeral: true }];
     for (const options of choices) assert.equal((await client.send(worker.key, 'x', options)).status, 'handed');
     await queue(client, 1);
     await client.flush();
     assert.deepEqual(frames().map((f) => (f.flags & Flag.storeFirst) !== 0), [true, true, durable, false, true]);
-    assert.equal(requestIn(await relay.conns[0]!.request('capabilities')).ordered, true);
   });
 }
 
@@ -260,7 +259,7 @@ for (const [status, legacy, copies] of [['handed', false, 1], ['stored', true, 1
 }
 
 test('a deadline gives a letter its lifetime, and its expiry is a missed deadline', async (t) => {
-  const { relay, client, frames } = await withAnswer(t, ReceiptStatus.stored, { features: ['deadlines'] });
+  const { relay, client, frames } = await withAnswer(t, ReceiptStatus.stored);
   const refused = collect(client, 'refused');
   const exponents = [[10_000, 0], [60_000, 0], [60_001, 1], [120_000, 1], [180_000, 2], [3600_000, 6]] as const;
   for (const [ms, exponent] of exponents) {
@@ -272,12 +271,6 @@ test('a deadline gives a letter its lifetime, and its expiry is a missed deadlin
   for (const f of [frames()[0]!, frames().at(-1)!]) relay.conns[0]!.receipt(f.id, ReceiptStatus.expired, u16(23));
   await settled(() => refused.length === 2);
   assert.deepEqual(refused.map(({ error }) => [error.code, error.detail]), [['expired', 'deadline'], ['expired', undefined]]);
-});
-
-test('a relay without the feature gets no LIFETIME', async (t) => {
-  const { client, frames } = await withAnswer(t, ReceiptStatus.stored);
-  await client.send(worker.key, 'poll', { deadline: new Date(Date.now() + 10_000) });
-  assert.deepEqual(frames().map((f) => f.type), [Type.sealed]);
 });
 
 async function realRelay(t: TestContext, args: string[] = [], port = 0, program?: string) {

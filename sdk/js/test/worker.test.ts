@@ -104,7 +104,7 @@ test('options that do not fit a pool are refused', () => {
 test('a relay without pools ends the client', async (t) => {
   for (const standby of [false, true]) {
     const { client } = await withFakeRelay(t, { standby }, { pool: true });
-    await assert.rejects(client.connect(), { code: 'unsupported-version', detail: 'relay-too-old', message: /upgrade/ });
+    await assert.rejects(client.connect(), { code: 'unsupported-version', detail: 'relay-too-old', message: /with an inbox/ });
   }
 });
 

@@ -16,6 +16,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
@@ -102,10 +103,12 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 		return a.explainMismatch(mismatch)
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return fmt.Errorf("%s offers only the old handshake, which does not prove the relay's identity; use another relay, or ask its operator to upgrade", a.Address)
-	case errors.Is(err, cause.ErrRelayTooOld):
-		return fmt.Errorf("the relay at %s is too old for this program; upgrade the relay to release 0536fc56 or later", a.Address)
+	case errors.Is(err, protocol.ErrOlder):
+		return fmt.Errorf("the relay at %s is too old for this program; upgrade the relay", a.Address)
+	case errors.Is(err, protocol.ErrNewer):
+		return fmt.Errorf("this program is too old for the relay at %s; upgrade this program", a.Address)
 	case errors.Is(err, cause.ErrNoPools):
-		return fmt.Errorf("the relay at %s has no pools; ask its operator to upgrade it, or to give it an inbox", a.Address)
+		return fmt.Errorf("the relay at %s has no pools; ask its operator to give it an inbox", a.Address)
 	case errors.As(err, new(*handshake.Error)):
 		return fmt.Errorf("cannot log in at %s: %w; check that the URL is that of a relay's brep dialect, usually at /brep", a.Address, err)
 	case errors.Is(err, transport.ErrRejected):

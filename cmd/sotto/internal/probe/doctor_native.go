@@ -12,7 +12,6 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
-	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -40,9 +39,6 @@ func (d *doctor) checkRequest(ctx context.Context) (status, text, advice string)
 	var capabilities frame.Capabilities
 	if err := json.Unmarshal(answer.Payload, &capabilities); err != nil {
 		return statusFail, "its capabilities are none: " + err.Error(), "is it a sotto relay?"
-	}
-	if cause.IsRelayTooOld(&capabilities) {
-		return statusFail, "it is too old for this program", "upgrade it to release 0536fc56 or later"
 	}
 	d.capabilities = &capabilities
 	return statusOK, fmt.Sprintf("requests are answered in %v; it is version %s, and its load %s", since(start), capabilities.Version, capabilities.LoadTier), ""

@@ -14,6 +14,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
@@ -55,6 +56,10 @@ func (d *doctor) checkLogin(ctx context.Context) (status, text, advice string) {
 				"if the new one is right, delete its line in " + d.KnownRelays
 	case errors.Is(err, handshake.ErrLegacyRelay):
 		return statusFail, "the relay speaks the old handshake only", "update it: with that one it proves nothing to its clients"
+	case errors.Is(err, protocol.ErrOlder):
+		return statusFail, "the relay is too old for this program", "upgrade the relay"
+	case errors.Is(err, protocol.ErrNewer):
+		return statusFail, "this program is too old for the relay", "upgrade this program"
 	case errors.Is(err, netconn.ErrNoChallenge):
 		return statusFail, err.Error(), netconn.NoChallengeRemedy(d.URL.Scheme)
 	case isUnavailable(err):

@@ -69,8 +69,7 @@ const (
 // A Directory is an untrusted source of cards.
 type Directory interface {
 	// GetCard returns a contact's encoded card, or an error that matches ErrNoCard. It waits for a connection.
-	// letterKeys tells whether the contact opens letters with letter keys.
-	GetCard(context.Context, crypto.PublicKey) (card []byte, letterKeys bool, err error)
+	GetCard(context.Context, crypto.PublicKey) ([]byte, error)
 
 	// Online reports whether there is a connection.
 	Online() bool
@@ -95,8 +94,6 @@ type contact struct {
 	heard atomic.Bool // a letter from the contact has arrived since cardFor last looked
 
 	checkKey func() error // checks the contact's public key, and caches the result
-	// withLetterKeys is the contact's card if the directory has said that letter keys may be used with that card.
-	withLetterKeys atomic.Pointer[crypto.Card]
 
 	lock chan struct{} // guards the rest, and is held during lookups
 	store.Contact
@@ -165,14 +162,6 @@ func (cs *Contacts) CheckKey(who crypto.PublicKey) error {
 	return c.checkKey()
 }
 
-// opensLetterKeys reports whether letter keys may be used with a card that cardFor has returned.
-func (cs *Contacts) opensLetterKeys(card *crypto.Card) bool {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	c := cs.cache[card.Identity()]
-	return c != nil && c.withLetterKeys.Load() == card
-}
-
 // Refresh records the card of a contact that could not open a letter, if it is acceptable, and returns the card to
 // seal to, or nil. Strangers' cards are ignored, so that they cannot fill the store.
 func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *crypto.Card) *crypto.Card {
@@ -184,7 +173,6 @@ func (cs *Contacts) Refresh(ctx context.Context, who crypto.PublicKey, card *cry
 	if !c.needsCard() {
 		return nil
 	}
-	c.withLetterKeys.Store(nil)
 	now := cs.now()
 	if cs.accept(ctx, who, c, card, now) != nil {
 		c.checked = time.Time{} // the directory may have a better one
@@ -295,7 +283,7 @@ func (cs *Contacts) reportOutdated(ctx context.Context, who crypto.PublicKey, wh
 
 // fetch gets a contact's card from the directory, and records it if it is acceptable.
 func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact) error {
-	encoded, letterKeys, err := cs.directory.GetCard(ctx, who)
+	encoded, err := cs.directory.GetCard(ctx, who)
 	if err != nil {
 		return err
 	}
@@ -303,15 +291,7 @@ func (cs *Contacts) fetch(ctx context.Context, who crypto.PublicKey, c *contact)
 	if err != nil {
 		return ErrCardForged
 	}
-	if err := cs.accept(ctx, who, c, card, cs.now()); err != nil {
-		return err
-	}
-	if letterKeys {
-		c.withLetterKeys.Store(c.Card)
-	} else {
-		c.withLetterKeys.Store(nil)
-	}
-	return nil
+	return cs.accept(ctx, who, c, card, cs.now())
 }
 
 // accept checks a card against what is known about a contact, and records it.

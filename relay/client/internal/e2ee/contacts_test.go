@@ -17,11 +17,11 @@ import (
 // A fakeDirectory answers every lookup with the same card, or with ErrNoCard.
 type fakeDirectory struct{ card []byte }
 
-func (d *fakeDirectory) GetCard(context.Context, crypto.PublicKey) ([]byte, bool, error) {
+func (d *fakeDirectory) GetCard(context.Context, crypto.PublicKey) ([]byte, error) {
 	if d.card == nil {
-		return nil, false, ErrNoCard
+		return nil, ErrNoCard
 	}
-	return d.card, false, nil
+	return d.card, nil
 }
 
 func (*fakeDirectory) Online() bool { return true }

@@ -29,7 +29,7 @@ type Sealer struct {
 // the strongest encryption that the recipient supports and sets the type, which may need a lookup
 // in the Directory. It returns the serial of the card that it sealed to, or zero.
 //
-// If useLetterKey is set, the frame is sealed with a letter key, provided that the recipient can open such frames.
+// If useLetterKey is set, a frame for a card is sealed with a letter key.
 func (s *Sealer) Protect(
 	ctx context.Context, f *frame.Brep, to crypto.PublicKey, content crypto.Content, useLetterKey bool,
 ) (serial uint64, err error) {
@@ -57,7 +57,7 @@ func (s *Sealer) Protect(
 		return 0, err
 	case card == nil:
 		return 0, s.report(f, to, crypto.SuiteX25519, s.SealToIdentity(f, to, content))
-	case useLetterKey && s.Contacts.opensLetterKeys(card):
+	case useLetterKey:
 		f.Type = frame.TypeSealed
 		f.Payload, f.Signature, err = s.LetterKeys.Seal(card, f.ID, content)
 		return card.Serial(), s.report(f, to, crypto.SuiteXWing, badContent(err))

@@ -18,8 +18,7 @@ type Original struct {
 	Made     time.Time
 	Deadline time.Time
 	Content  crypto.Content
-	Serial   uint64       // of the card that it was last sealed to; zero for the derived key
-	KeyID    crypto.KeyID // the ID by which the latest frame names that card's key
+	Serial   uint64 // of the card that it was last sealed to; zero for the derived key
 	Resealed bool
 }
 

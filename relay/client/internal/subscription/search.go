@@ -62,17 +62,14 @@ func (s *Set) startSearch(q *search) error {
 
 // onSearched returns the callback for the request of a search.
 func (s *Set) onSearched(q *search) request.Callback {
-	return func(r *frame.Response, err error) {
+	return func(_ *frame.Response, err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		switch {
-		case err != nil:
+		if err != nil {
 			s.finish(q, err)
-		case r.Type == "matched":
-			s.found(q, r)
-		default:
-			q.waiting = true
+			return
 		}
+		q.waiting = true
 	}
 }
 

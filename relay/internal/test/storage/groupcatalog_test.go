@@ -33,7 +33,7 @@ func TestBasicStoreListsGroupsAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, state := inbox.NewMemory(nil), inbox.NewMemoryState(nil)
 		r := basicRig(t, store, state)
-		assert.Empty(t, r.host().whyUnavailable("leaving"))
+		assert.Empty(t, r.host().whyUnavailable("logs"))
 		require.NoError(t, r.server.Close())
 
 		r = basicRig(t, store, state)

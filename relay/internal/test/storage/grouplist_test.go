@@ -53,7 +53,19 @@ func (p *logPeer) pages() (pages [][]logs.GroupRow) {
 	}
 }
 
-func (p *logPeer) groups() []logs.GroupRow { return slices.Concat(p.pages()...) }
+// rows returns the peer's list, without the ranks of invitations.
+func (p *logPeer) rows() []logs.GroupRow {
+	rows := slices.Concat(p.pages()...)
+	for i := range rows {
+		rows[i].Rank = 0
+	}
+	return rows
+}
+
+// groups returns the rows of the groups that the peer has not left.
+func (p *logPeer) groups() []logs.GroupRow {
+	return slices.DeleteFunc(p.rows(), func(row logs.GroupRow) bool { return row.Left })
+}
 
 // requireGroup requires that the peer's only group has the roster r.
 func (p *logPeer) requireGroup(r *roster.Roster, used bool) {
@@ -345,7 +357,7 @@ func TestGroupListWithASlowOrFailingScan(t *testing.T) {
 
 func TestMalformedGroupListRequests(t *testing.T) {
 	logBubble(t, nil, func(t *testing.T, r *rig, owner *logPeer) {
-		assert.Empty(t, owner.whyUnavailable("groups"))
+		assert.Empty(t, owner.whyUnavailable("logs"))
 		denied(t, frame.CodeMalformed, string(owner.request(logs.GroupsRequest("elsewhere"))))
 		denied(t, frame.CodeMalformed, string(owner.request([]byte(`{"t":"list_groups","after":1}`))))
 	})

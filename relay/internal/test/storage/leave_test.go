@@ -82,7 +82,7 @@ func TestLeavingLastsUntilTheKeyIsAddedAgain(t *testing.T) {
 
 		member.leave(third.Epoch)
 		member.leave(second.Epoch)
-		assert.Equal(t, []logs.GroupRow{leftRow(third)}, member.listen().groups())
+		assert.Equal(t, []logs.GroupRow{leftRow(third)}, member.rows())
 	})
 }
 
@@ -131,7 +131,7 @@ func TestLeavingSurvivesARestart(t *testing.T) {
 	run(func(r *rig) {
 		member := r.logPeer(groupMember)
 		assert.Empty(t, member.groups())
-		assert.Equal(t, []logs.GroupRow{leftRow(firstRoster)}, member.listen().groups())
+		assert.Equal(t, []logs.GroupRow{leftRow(firstRoster)}, member.rows())
 	})
 }
 
@@ -163,7 +163,7 @@ func TestLeftGroupsMakeRoomForInvitations(t *testing.T) {
 			member.request(logs.LeaveRequest(roster.Address(row.Owner, row.ID), 1))
 		}
 		assert.Len(t, member.groups(), 300-256)
-		rows := member.listen().groups()
+		rows := member.rows()
 		assert.Len(t, rows, 300)
 		assert.Equal(t, 256, slices.IndexFunc(rows, func(row logs.GroupRow) bool { return !row.Left }))
 	})
@@ -179,7 +179,7 @@ func TestLeftGroupsAndInvitationsAreNotRenewed(t *testing.T) {
 		time.Sleep(ttl)
 		member, admin := r.logPeer(groupMember).listen(), r.logPeer(groupAdmin)
 		member.leave(1)
-		assert.Len(t, member.groups(), 1)
+		assert.Len(t, member.rows(), 1)
 		admin.must(admin.invitation(logs.Anchor{ID: firstRoster.ID}))
 		assert.True(t, admin.hasLeft(groupMember))
 		admin.requireGroup(firstRoster, false)

@@ -194,11 +194,11 @@ func TestInvalidDeletions(t *testing.T) {
 func TestFeaturesFollowTheStore(t *testing.T) {
 	onEveryStore(t, relay.Limits{}, func(t *testing.T, a, _ *rig) {
 		owner := a.host()
-		require.Empty(t, owner.whyUnavailable("pages"))
+		require.Empty(t, owner.whyUnavailable("logs"))
 		require.Empty(t, owner.whyUnavailable("delete"))
 	})
 	hookedBubble(t, func(t *testing.T, _ *rig, owner *logPeer, _ *hookedStore) {
-		require.Empty(t, owner.whyUnavailable("pages"))
+		require.Empty(t, owner.whyUnavailable("logs"))
 		require.Contains(t, owner.whyUnavailable("delete"), "inbox.Rewriter")
 		owner.refused(frame.CodeDenied, owner.deletion("notice"))
 	})

@@ -40,7 +40,6 @@ func TestLogsCanBeOff(t *testing.T) {
 			}
 			require.Equal(t, frame.TypeResponse, in.Type)
 			require.Equal(t, c.want, p.whyUnavailable("logs") == "")
-			require.Equal(t, c.want, p.whyUnavailable("snapshots") == "")
 		})
 	}
 }

@@ -35,7 +35,7 @@ func noticeOf(r *roster.Roster) logs.Notice {
 // listen asks for notices.
 func (p *logPeer) listen() *logPeer {
 	p.t.Helper()
-	require.Contains(p.t, string(p.request([]byte(`{"t":"capabilities","notices":true}`))), `"notices",`)
+	require.Contains(p.t, string(p.request([]byte(`{"t":"capabilities"}`))), `"ok":true`)
 	return p
 }
 
@@ -116,8 +116,6 @@ func TestWhoGetsNotices(t *testing.T) {
 		removed := r.secondaryLogPeer(groupMember).listen()
 		stranger := r.logPeer(groupOutcast).listen()
 		unasked := r.logPeer(groupMember)
-		unasked.request([]byte(`{"t":"capabilities","notices":false}`))
-		denied(t, frame.CodeMalformed, string(unasked.request([]byte(`{"t":"capabilities","notices":"yes"}`))))
 		require.NoError(t, r.secondaryLogPeer(groupAdmin).listen().Close())
 
 		second := owner.change(firstRoster, removeMember)

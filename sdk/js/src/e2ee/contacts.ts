@@ -57,7 +57,6 @@ interface Contact {
   card?: Card; // the one with the highest serial that was seen
   asked: number; // when the relay has answered, ms since 1970
   took?: number; // how long it took to answer that there is no card, in ms
-  opensLetterKeys?: Bytes; // the id of the card, if the relay has said that letter keys may be used with it
   isLegacy?: boolean; // the latest answer was that the contact has logged in only with handshake v1
   lookup?: Promise<Answer | undefined>; // set while the relay is being asked; it resolves to undefined if the lookup is given up
 }
@@ -152,12 +151,6 @@ export class Contacts {
     });
   }
 
-  /** Reports whether letter keys may be used with a card that `cardOf` has returned. */
-  opensLetterKeys(who: Key, card: Card): boolean {
-    const id = this.all.peek(who)?.opensLetterKeys;
-    return id !== undefined && equal(id, card.id);
-  }
-
   /**
    * Takes the card in a contact's notice if it is newer. It returns that card's serial and the
    * newest usable card. Unless the notice was `expected`, nothing is stored for a stranger.
@@ -166,7 +159,6 @@ export class Contacts {
     const card = await this.verified(who, encoded);
     if (!expected && (await this.options.storage.get(this.options.prefix + who)) === undefined) return { offered: card.serial };
     return this.inTurn(who, async (k) => {
-      delete k.opensLetterKeys;
       if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
       return { offered: card.serial, newest: usableCard(k) };
     });
@@ -290,7 +282,6 @@ export class Contacts {
     if (card.serial >= k.floor && card.serial !== k.card?.serial) await this.keep(who, k, card.serial, card);
     if (card.serial < k.floor || !equal(k.card!.id, card.id)) throw staleCard(who, 'it is older than one that was seen before');
     k.asked = Date.now();
-    k.opensLetterKeys = answer.letter_keys === true ? card.id : undefined;
     return card;
   }
 

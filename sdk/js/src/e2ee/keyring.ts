@@ -248,8 +248,7 @@ export class Keyring {
   }
 
   private async put(card: Card): Promise<void> {
-    // The relay ignores letter_keys while the session is a secondary one.
-    const flags = { stored_files: true, letter_keys: true, ...(this.fetchesFiles && { fetches_files: true }) };
+    const flags = { stored_files: true, ...(this.fetchesFiles && { fetches_files: true }) };
     await this.requests.ask('put_card', { card: base64(card.encoded), ...flags });
   }
 

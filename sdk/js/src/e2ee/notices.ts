@@ -130,7 +130,7 @@ export class Notices {
       if (notice.reason === 'unreadable') {
         const { offered, newest } = await contacts.update(from, notice.card, p !== undefined);
         if (p !== undefined && isOutdated(p, offered)) return;
-        if (p !== undefined && newest !== undefined && (await sender.reseal(p, newest, offered))) return;
+        if (p !== undefined && newest !== undefined && (await sender.reseal(p, newest))) return;
       }
     } catch (err) {
       error = new SottoError('unknown-key', `the recipient cannot read the message, and sealing it again failed (${asError(err).message})`);

@@ -58,7 +58,6 @@ export interface Traits {
 export interface Sealing {
   content?: Content; // dropped when memory is short
   serial: bigint; // of the card that was used; 0 for none
-  hasLetterKey?: boolean;
   resealed: boolean;
 }
 

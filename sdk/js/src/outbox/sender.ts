@@ -359,22 +359,22 @@ export class Sender {
     }
     const lookUp = () => contacts.cardOf(to, o.signal, isDispensable(id));
     const card = await (how.isInBatch ? this.options.patience.repeatQueued(lookUp, o.signal) : lookUp());
-    const hasLetterKey = card !== undefined && content.type <= ContentType.filePart && contacts.opensLetterKeys(to, card);
+    const hasLetterKey = card !== undefined && content.type <= ContentType.filePart;
     const sealed = hasLetterKey
       ? await letterKeys.seal(card, id, content)
       : await seal(identity, card === undefined ? derivedSealKey(recipient) : sealKeyOf(card, 3), id, content);
-    const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, hasLetterKey, resealed: false };
+    const sealing = o.ephemeral ? undefined : { content, serial: card?.serial ?? 0n, resealed: false };
     return { ...frame(Type.sealed, sealed), sealing };
   }
 
   /**
-   * Seals a message again under the same id, and returns whether it did. The message's content must still be in memory. In
-   * addition, the card must be newer, or the device that has offered the card must be unable to open letter keys.
+   * Seals a message again under the same id, and returns whether it did. The message's content must still be in memory,
+   * and the card must be newer than the one to which it is sealed.
    */
-  async reseal(p: Pending, card: Card, offered: bigint): Promise<boolean> {
+  async reseal(p: Pending, card: Card): Promise<boolean> {
     if (p.sealing?.content === undefined) return false;
-    const { content, serial, hasLetterKey } = p.sealing;
-    if (card.serial <= serial && !(hasLetterKey && offered === serial)) return false;
+    const { content, serial } = p.sealing;
+    if (card.serial <= serial) return false;
     const sealed = await seal(this.options.identity, sealKeyOf(card, 3), p.frame.id, content);
     const frame = checkSize({ ...p.frame, ...sealed, flags: p.frame.flags | Flag.storeFirst });
     await this.options.outbox.replace(p, frame, { content, serial: card.serial, resealed: true });

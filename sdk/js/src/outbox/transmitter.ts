@@ -1,6 +1,5 @@
 // Writes the messages of the outbox to the connection, and takes the relay's receipts for them.
 
-import { untilAborted } from '../util/abort.js';
 import { Abandoned } from './abandoned.js';
 import type { Admission } from './admission.js';
 import { type Bytes, equal, hex, isZero } from '../util/bytes.js';
@@ -47,7 +46,6 @@ export interface TransmitterOptions {
 export class Transmitter {
   /** Once a relay has closed a connection with `too-large`, the client asks for the limit before it sends. */
   private askLimit = false;
-  private setCapabilities: ((answer: Answer) => void) | undefined;
   /** The unsealed letters whose only receipt is `handed`, with the time of that receipt; oldest first. */
   private readonly handed = new Map<Pending, number>();
   private quietTimer: ReturnType<typeof setTimeout> | undefined;
@@ -66,7 +64,6 @@ export class Transmitter {
       messages: limit('inbox_sender_messages', 1000),
       bytes: limit('inbox_sender_bytes', 32 << 20),
     };
-    this.setCapabilities?.(answer);
   }
 
   /** Sends all that is pending, at the pace that relays allow, until the signal is aborted. */
@@ -80,7 +77,6 @@ export class Transmitter {
       this.stopWatchingQuiet();
     });
     void session.ended.then(({ reason }) => (this.askLimit ||= reason.code === 'too-large'));
-    const capabilities = new Promise<Answer>((resolve) => (this.setCapabilities = resolve));
     const legacyRecipients = new Map<string, boolean>();
     const limit = await this.payloadLimit(signal);
     for (;;) {
@@ -95,8 +91,7 @@ export class Transmitter {
         outbox.settle(p);
         continue;
       }
-      const hasLifetime =
-        p.deadline !== undefined && isLasting(p.frame) && takesLifetimes(await untilAborted(capabilities, signal));
+      const hasLifetime = p.deadline !== undefined && isLasting(p.frame) && !session.legacy;
       if (hasLifetime) await pacer.wait(1, signal);
       await pacer.wait(p.frame.payload.length, signal, !isLetter(p.frame.type));
       while (session.buffered > maxBuffered) await sleep(20, signal);
@@ -267,8 +262,6 @@ function sessionFlags({ frame, kind }: Pending, session: Session): number {
   const asksToStore = kind === 'letter' && (frame.type === Type.sealed || session.relay.durable);
   return (isMarked ? Flag.secondary : 0) | (asksToStore ? Flag.storeFirst : 0);
 }
-
-const takesLifetimes = ({ features }: Answer): boolean => Array.isArray(features) && features.includes('deadlines');
 
 /** Returns the frame that tells the relay for how long to keep a letter (spec native.md, "Lifetimes"). */
 function lifetimeFrame({ id }: Frame, msLeft: number): Frame {

@@ -1,6 +1,5 @@
 // What a relay says about its limits and its clock (spec native.md, "Frame types" and "Clocks").
 
-import { SottoError } from '../errors.js';
 import type { Answer, Ask } from './requests.js';
 
 const toleratedSkew = 5 * 60_000;
@@ -35,19 +34,6 @@ export function limitOf(answer: Answer, name: string): number {
   return typeof limit === 'number' && limit > 0 ? limit : Infinity;
 }
 
-/**
- * Returns an error if a successful answer to `capabilities` comes from a relay that this client cannot work with. A relay that
- * withholds records from a session, as from an applicant, still names them as unavailable.
- */
-export function ageError({ features, unavailable }: Answer): SottoError | undefined {
-  const offered: unknown[] = Array.isArray(features) ? features : [];
-  const knowsRecords = offered.includes('records') || (unavailable as Answer | null | undefined)?.records !== undefined;
-  const lacksReaders = offered.includes('logs') && !offered.includes('readers');
-  if (knowsRecords && !lacksReaders) return undefined;
-  const message = 'the relay is too old for this client; upgrade the relay to release 0536fc56 or later';
-  return new SottoError('unsupported-version', message, false, 'relay-too-old');
-}
-
 /** The latest answer to `capabilities`. It is empty if the relay has refused the request. */
 export class Capabilities {
   /** How far the local clock is ahead of the relay's at least, in ms. */
@@ -59,18 +45,13 @@ export class Capabilities {
   private readonly known = new Promise<void>((resolve) => (this.setKnown = resolve));
   private origin = -Infinity; // the relay's time when performance.now() was 0
 
-  constructor(private readonly onAnswer: (answer: Answer) => void, private readonly onTooOld: (err: SottoError) => void) {}
+  constructor(private readonly onAnswer: (answer: Answer) => void) {}
 
-  /** Returns the first request after a login, which also asks for notices of rosters, and for order (spec native.md, "Order"). */
+  /** Returns the first request after a login, which also starts the notices of rosters (spec logs.md, "Notices"). */
   request(): Ask {
     const asked = Date.now();
     this.hasTime = false;
-    const settle = (answer: Answer | undefined) => {
-      const tooOld = answer && ageError(answer);
-      if (tooOld === undefined) this.adopt(answer ?? {}, asked);
-      else this.onTooOld(tooOld);
-    };
-    return { verb: 'capabilities', fields: { notices: true, ordered: true }, settle };
+    return { verb: 'capabilities', fields: {}, settle: (answer) => this.adopt(answer ?? {}, asked) };
   }
 
   private adopt(answer: Answer, asked: number): void {

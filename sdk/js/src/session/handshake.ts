@@ -1,18 +1,41 @@
 // A client's side of the handshake (spec brep.md), without I/O.
 //
-//   challenge        random 32; sender K_r, or zero from a legacy relay; signature zero
+//   challenge        32 bytes; sender K_r, or zero from a legacy relay; signature zero
 //   answer, v1       challenge 32; signature over the payload
 //   answer, v2       challenge 32 ‖ nonce 32 ‖ K_r 32 ‖ role u8; signed
 //   confirmation, v1 01; signature zero
 //   confirmation, v2 02 ‖ features u32; sender K_r; signed
+//
+// In v2, the challenge and the nonce are "sotto\0" ‖ protocol number u16 ‖ random 24.
 
-import { type Bytes, concat, equal, hex, isZero, random, utf8, view } from '../util/bytes.js';
+import { type Bytes, concat, equal, hex, isZero, random, u16, utf8, view } from '../util/bytes.js';
 import type { Identity, Key } from '../crypto/identity.js';
 import { checkKey, isSigned } from '../crypto/verify.js';
 import { malformed, SottoError } from '../errors.js';
 import { type Frame, newFrame, Type } from '../wire/frame.js';
 
 const roleClient = Uint8Array.of(0);
+
+/** The number that a client and its relay must share. Go has it in internal/wire/protocol. */
+export const protocolNumber = 1;
+const numberMarker = 'sotto\x00';
+
+/** Returns a nonce or a challenge that states a protocol number. */
+export function numbered(number = protocolNumber): Bytes {
+  return concat(utf8(numberMarker), u16(number), random(24));
+}
+
+/** Throws unless a challenge states our protocol number. */
+function checkNumber(challenge: Bytes): void {
+  const isStated = equal(challenge.subarray(0, numberMarker.length), utf8(numberMarker));
+  const number = isStated ? view(challenge).getUint16(numberMarker.length) : 0;
+  if (number < protocolNumber) {
+    throw new SottoError('unsupported-version', 'the relay is too old for this client; upgrade the relay', false, 'relay-too-old');
+  }
+  if (number > protocolNumber) {
+    throw new SottoError('denied', 'this client is too old for the relay; upgrade the client', false, 'client-too-old');
+  }
+}
 
 /** The flags of the answer (spec native.md, "Login options"). */
 export const LoginOption = { secondary: 1 << 0, incoming: 1 << 1, waited: 1 << 4, standby: 1 << 5, worker: 1 << 7 } as const;
@@ -57,7 +80,7 @@ export class Handshake {
 
   private step: 'challenge' | 'v1' | { relay: Bytes; challenge: Bytes; nonce: Bytes } = 'challenge';
 
-  constructor(private readonly options: HandshakeOptions, private readonly newNonce = () => random(32)) {}
+  constructor(private readonly options: HandshakeOptions, private readonly newNonce: () => Bytes = numbered) {}
 
   /** Takes a frame that came in, and returns the one to send, if there is one. */
   async receive(f: Frame): Promise<Frame | undefined> {
@@ -85,6 +108,7 @@ export class Handshake {
       throw new SottoError('key-mismatch', `the relay's key is ${hex(relay)}, expected ${hex(expect)}; if its operator confirms the change, update the pin or call forgetRelay`);
     }
     checkKey(relay);
+    checkNumber(challenge);
     const nonce = this.newNonce();
     const signature = await identity.sign(
       concat(utf8('sotto handshake v2 client\x00'), relay, challenge, nonce, identity.public, roleClient),

@@ -69,7 +69,7 @@ export class Role {
     if (this.chosen !== undefined || (this.tab = await tabID()) === undefined) return;
     this.prepare = prepare;
     this.onChange = () => undefined; // there is no session yet
-    await this.answerOthers();
+    this.answerOthers();
     if (!(await this.take({ ifAvailable: true }))) this.stepDown();
     // A former primary tab may have yet to finish a message.
     if ((await heldLocks(`${this.lock}/message/`)).length > 0) this.hadRival = true;
@@ -155,17 +155,15 @@ export class Role {
     this.life.abort();
   }
 
-  /** Lets other tabs ask whether this one is running. Tabs of release 0536fc56 also require a lock with the channel's name. */
-  private async answerOthers(): Promise<void> {
-    const name = `${this.lock}/tab/${this.tab}`;
-    const channel = tabChannel(name)!;
+  /** Lets other tabs ask whether this one is running. The answer is this client's Ability. */
+  private answerOthers(): void {
+    const channel = tabChannel(`${this.lock}/tab/${this.tab}`)!;
     channel.addEventListener('message', ({ data }) => {
       if (data !== 'ask' || isFrozen()) return;
-      channel.postMessage('answer'); // which is all that release 0536fc56 sends and understands
-      if (!this.secondary) channel.postMessage(this.ability()); // one page may have several clients
+      // A secondary client may share its page with the primary one, or be preparing for the role. It cannot be outdone.
+      channel.postMessage(this.secondary ? Infinity : this.ability());
     });
     channel.addEventListener('message', ({ data }) => void this.answerClaim(data as ClaimMessage, channel));
-    await hold(name, { mode: 'shared' }, this.life.signal);
     if (this.life.signal.aborted) channel.close();
     this.life.signal.addEventListener('abort', () => channel.close());
   }
@@ -221,22 +219,21 @@ export class Role {
       if (holder !== asked) unanswered = outdone = 0;
       if (unanswered === maxUnanswered || outdone === maxOutdone) return this.wait({ steal: true }, unanswered > 0);
       asked = holder;
-      const { isSilent, ability } = await this.ask(holder, signal);
-      unanswered = isSilent ? unanswered + 1 : 0;
+      const ability = await this.ask(holder, signal);
+      unanswered = ability === undefined ? unanswered + 1 : 0;
       outdone = ability !== undefined && ability < this.ability() ? outdone + 1 : 0;
     }
   }
 
-  /** Asks a tab whether it is running, waits for askTime, and returns the tab's answer. */
-  private async ask(tab: string | undefined, signal: AbortSignal): Promise<{ isSilent: boolean; ability?: number }> {
+  /** Asks a tab whether it is running, and waits for askTime. It returns the lowest answer, or undefined if there was none. */
+  private async ask(tab: string | undefined, signal: AbortSignal): Promise<number | undefined> {
     const channel = tabChannel(`${this.lock}/tab/${tab}`)!;
-    const answer: { isSilent: boolean; ability?: number } = { isSilent: true };
+    let lowest: number | undefined;
     channel.addEventListener('message', ({ data }) => {
-      if (data === 'answer') answer.isSilent = false;
-      if (typeof data === 'number') answer.ability = data;
+      if (typeof data === 'number') lowest = Math.min(data, lowest ?? data);
     });
     channel.postMessage('ask');
     await sleep(askTime, signal).finally(() => channel.close());
-    return answer;
+    return lowest;
   }
 }

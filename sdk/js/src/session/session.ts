@@ -337,7 +337,7 @@ export class Session {
       if (answer !== undefined) this.write(answer);
       if (handshake.relay === undefined) return;
       if (this.worker && !handshake.worker) {
-        const message = 'the relay has no pools; upgrade the relay, and run it with an inbox';
+        const message = 'the relay has no pools; run it with an inbox';
         throw new SottoError('unsupported-version', message, false, 'relay-too-old');
       }
       if (handshake.standby) return;

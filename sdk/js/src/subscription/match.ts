@@ -24,10 +24,7 @@ export class Matches {
     let search!: Search;
     const peer = new Promise<Key>((resolve, reject) => (search = { resolve, reject, waits: false }));
     this.searches.set(game, search);
-    const asked = this.requests.ask('find_match', { game }, signal, () => (search.waits = true)).then((answer) => {
-      this.take(answer);
-      return peer;
-    });
+    const asked = this.requests.ask('find_match', { game }, signal, () => (search.waits = true)).then(() => peer);
     const unwatch = onAbort(signal, () => {
       this.searches.delete(game);
       this.requests.ask('cancel_match', { game }).catch(() => undefined); // the end cancels it, too
@@ -40,7 +37,7 @@ export class Matches {
     }
   }
 
-  /** Takes an answer to find_match, or a notice. */
+  /** Takes a notice. */
   take(answer: Answer): void {
     if (answer.t !== 'matched') return;
     const peer = textField(answer, 'peer');
@@ -54,7 +51,7 @@ export class Matches {
     return [...this.searches].filter(([, search]) => search.waits).map(([game, search]) => ({
       verb: 'find_match', fields: { game },
       isWanted: () => this.searches.get(game) === search,
-      settle: (answer, err) => (answer ? this.take(answer) : search.reject(err)),
+      settle: (answer, err) => (answer ? undefined : search.reject(err)),
     }));
   }
 

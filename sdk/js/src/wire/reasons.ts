@@ -11,6 +11,7 @@
  * - `device-code`: the relay does not accept a device code, or not for this
  * - `applicant`: the client can only ask to join, until the maker of its link lets it in
  * - `relay-too-old`: the client has stopped, because the relay's operator has to upgrade it
+ * - `client-too-old`: the client has stopped, because the relay is from a newer release; upgrade the SDK, or reload the page
  * - `no-logs`: the relay keeps no rosters or logs
  * - `read-only`: only the owner and the admins can write in the group, and this client is neither
  * - `loses-history`: the change of a group needs the option `acceptLoss`
@@ -25,7 +26,7 @@
 export type ErrorDetail =
   | 'token-expired' | 'banned' | 'kicked' | 'in-use' | 'invitation' | 'device-code' | 'applicant'
   | 'no-logs' | 'read-only' | 'loses-history' | 'several-links' | 'card-expired' | 'deadline' | 'not-sealed' | 'waiting'
-  | 'unreachable' | 'relay-too-old' | 'legacy-recipient';
+  | 'unreachable' | 'relay-too-old' | 'client-too-old' | 'legacy-recipient';
 
 export const readOnlyReason = 'only the owner and the admins can write in this group';
 

@@ -41,8 +41,7 @@ func isPosition(text string) bool {
 
 // A Listing selects a page of a key's groups.
 type Listing struct {
-	After    string // the position of the previous page's end, or empty
-	Extended bool   // include the groups that the key has left, and the ranks of invitations
+	After string // the position of the previous page's end, or empty
 
 	// Blocked reports whether an owner's invitations are left out.
 	Blocked func(owner crypto.PublicKey) bool
@@ -52,7 +51,7 @@ type Listing struct {
 
 func (q *Listing) omits(row logs.GroupRow) bool {
 	if row.Left {
-		return !q.Extended
+		return false
 	}
 	return row == logs.GroupRow{} || !row.Used && q.Blocked(row.Owner)
 }
@@ -87,7 +86,7 @@ func (s *Session) ListGroups(q Listing) (rows []logs.GroupRow, next string, err 
 	err = inParallel(ctx, len(page), maxRowChecks, func(i int) (err error) {
 		g := page[i]
 		rows[i], err = s.currentRow(ctx, g.address, g.Used, marks[g.address])
-		if q.Extended && rows[i] != (logs.GroupRow{}) && !rows[i].Left {
+		if rows[i] != (logs.GroupRow{}) && !rows[i].Left {
 			rows[i].Rank = g.Rank
 		}
 		return err
