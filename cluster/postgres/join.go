@@ -4,19 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 )
 
 var _ cluster.Cluster = (*DB)(nil)
 
 // Join implements [cluster.Cluster]. A member keeps two connections in addition to those for
 // transactions, and opens a third to evict a node. Join fails behind a transaction pooler,
-// and while commits wait for a synchronous standby.
+// while commits wait for a synchronous standby, and while nodes with an older protocol number are running.
+// Once it has succeeded, such nodes can no longer join.
 func (db *DB) Join(ctx context.Context) (cluster.Member, error) {
 	previous := db.session()
 	switch {
@@ -88,7 +91,10 @@ func (db *DB) nextNode(ctx context.Context, previous cluster.NodeID) (id cluster
 		err = fmt.Errorf("a publication includes the table bus, whose replica identity cannot be set: %w; as its owner, run ALTER TABLE %s REPLICA IDENTITY FULL",
 			upgradeErr, pgx.Identifier{db.o.Schema, "bus"}.Sanitize())
 	}
-	return id, prefix, err
+	if err != nil {
+		return 0, "", err
+	}
+	return id, prefix, db.raiseProtocol(ctx, conn)
 }
 
 // register starts to listen and creates the node's row. It returns the connection for renewals.
@@ -112,7 +118,10 @@ func (m *member) register(ctx context.Context) (leaseConn *pgx.Conn, err error) 
 		return nil, fmt.Errorf("another connection holds the advisory lock of node %d", s.node)
 	}
 	name := strings.ToValidUTF8(strings.ReplaceAll(db.o.NodeName, "\x00", ""), "?")
-	_, err = leaseConn.Exec(ctx, `INSERT INTO nodes (id, name, expires) VALUES ($1, $2, clock_timestamp() + $3)`, s.node, name, db.o.Lease)
+	_, err = leaseConn.Exec(ctx, `
+		INSERT INTO nodes (id, name, expires)
+		SELECT $1, $2, clock_timestamp() + $3 FROM set_config('sotto.protocol', $4, true)`,
+		s.node, name, db.o.Lease, strconv.Itoa(protocol.Number))
 	if err != nil {
 		return nil, err
 	}

@@ -31,9 +31,11 @@ func hasCode(err error, code string) bool {
 	return ok && e.Code == code
 }
 
-// nodeLock returns the advisory lock that a node's listening connection holds. renew computes the
-// same from nodeLock(0).
+// nodeLock returns the advisory lock that a node's listening connection holds.
 func (db *DB) nodeLock(node cluster.NodeID) int64 { return db.lockID("node", nil) ^ int64(node) }
+
+// nodeIsDead is the condition on a row of the table nodes whose lease has expired, or whose lock is free. $1 is nodeLock(0).
+const nodeIsDead = `(expires < statement_timestamp() OR pg_try_advisory_xact_lock_shared(id # $1))`
 
 // setsLock returns the advisory lock that updates share and an eviction takes exclusively. So the
 // two cannot deadlock on rows, and no update that follows a Gone event has seen that node's rows.
@@ -85,12 +87,10 @@ func (db *DB) keepLease(s *session, conn *pgx.Conn, dead chan<- []cluster.NodeID
 func (db *DB) renew(ctx context.Context, s *session, conn *pgx.Conn) (dead []cluster.NodeID, err error) {
 	var renewed bool
 	err = conn.QueryRow(ctx, `
-		WITH renewed AS (UPDATE nodes SET expires = clock_timestamp() + $2 WHERE id = $1 RETURNING id)
-		SELECT EXISTS (SELECT FROM renewed), ARRAY(
-			SELECT id FROM nodes
-			WHERE id <> $1 AND (expires < statement_timestamp() OR pg_try_advisory_xact_lock_shared(id # $3)))
+		WITH renewed AS (UPDATE nodes SET expires = clock_timestamp() + $3 WHERE id = $2 RETURNING id)
+		SELECT EXISTS (SELECT FROM renewed), ARRAY(SELECT id FROM nodes WHERE id <> $2 AND `+nodeIsDead+`)
 		FROM set_config('synchronous_commit', 'off', true)`,
-		s.node, db.o.Lease, db.nodeLock(0)).Scan(&renewed, &dead)
+		db.nodeLock(0), s.node, db.o.Lease).Scan(&renewed, &dead)
 	if err == nil && !renewed {
 		err = fmt.Errorf("node %d has been evicted", s.node)
 	}

@@ -150,7 +150,7 @@ func TestPublicationOfAllTables(t *testing.T) {
 		assert.Equal(t, 1, n)
 		c.expectAlive(m)
 		m.Leave()
-		assert.Equal(t, "0|1", c.sql(`SELECT count(*), (SELECT version FROM meta) FROM nodes`), "released nodes need version 1")
+		assert.Equal(t, "0|1", c.sql(`SELECT count(*), (SELECT version FROM meta) FROM nodes`))
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// schemaVersion is the version of schema.sql. Released nodes refuse any other, so it stays the same
-// for a change that they can work with; see setReplicaIdentity and upgradeSchema.
+// schemaVersion is the version of schema.sql. It stays the same for additions that leave the stored data
+// as it is; see setReplicaIdentity, upgradeSchema and raiseProtocol.
 const schemaVersion = 1
 
 //go:embed schema.sql
@@ -76,7 +76,8 @@ func (db *DB) checkOrCreate(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, `SELECT to_regclass($1)`, schema+".meta"); err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, fmt.Sprintf("%s\n%s\nINSERT INTO meta (version) VALUES (%d)", schemaSQL, functionsSQL, schemaVersion))
+	version := fmt.Sprintf("INSERT INTO meta (version) VALUES (%d)", schemaVersion)
+	_, err = tx.Exec(ctx, strings.Join([]string{schemaSQL, functionsSQL, protocolSQL, version}, "\n"))
 	return err
 }
 

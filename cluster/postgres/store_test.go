@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 )
 
 var ann, ben = inbox.Address{Realm: 1, Name: "ann"}, inbox.Address{Realm: 1, Name: "ben"}
@@ -76,7 +78,8 @@ func execSQL(t testing.TB, db *DB, sql string, args ...any) {
 func installNode(t testing.TB, db *DB) cluster.NodeID {
 	s, err := db.newSession(cluster.NodeID(selectInt(t, db, `
 		WITH next AS (UPDATE bus SET last_node = last_node + 1 RETURNING last_node)
-		INSERT INTO nodes (id) TABLE next RETURNING id`)))
+		INSERT INTO nodes (id) SELECT last_node FROM next, set_config('sotto.protocol', '`+strconv.Itoa(protocol.Number)+`', true)
+		RETURNING id`)))
 	require.NoError(t, err)
 	require.NoError(t, db.install(s))
 	return s.node

@@ -12,7 +12,7 @@ import (
 //	version u8 | queued u8 | { kind u8 | uvarint n | body n | uvarint m | data m }...
 //
 // queued is 1 if the payload came from the sender's ordered queue. Receivers ignore unknown kinds,
-// and bytes at the end of a body, so a later version can add both during a rolling upgrade.
+// and bytes at the end of a body, so adding either needs no new protocol number.
 const (
 	version    = 1
 	headerSize = 2

@@ -2,12 +2,15 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 )
 
 const (
@@ -18,7 +21,7 @@ const (
 	maxAnswerBytes = 32 << 20
 )
 
-// nodeSet has a row for each node.
+// nodeSet has a row for each node. Its value is the node's protocol number, and is empty for protocol.None.
 var nodeSet = cluster.Set{Kind: setNodes}
 
 // Surveys puts an operator's question to all nodes, and collects their answers. It is safe for
@@ -51,11 +54,20 @@ func newSurveys(m *Membership) *Surveys {
 	return s
 }
 
-// Enroll adds this node to those whose answers are expected.
+// Enroll adds this node to those whose answers are expected. It fails if one of them has another protocol number. A
+// Cluster may refuse such a node earlier, as package postgres does.
 func (s *Surveys) Enroll() error {
-	return s.membership.Sets.Update(nodeSet, func([]cluster.Row, time.Time) cluster.Change {
-		return cluster.Change{Put: []cluster.Row{{Node: s.membership.ID()}}}
+	var refusal error
+	err := s.membership.Sets.Update(nodeSet, func(rows []cluster.Row, _ time.Time) cluster.Change {
+		for _, row := range rows {
+			if err := protocol.Check(int(NewDecoder(row.Value).Uint())); err != nil {
+				refusal = fmt.Errorf("%w: node %d %w", cluster.ErrUnavailable, row.Node, err)
+				return cluster.Change{}
+			}
+		}
+		return cluster.Change{Put: []cluster.Row{{Node: s.membership.ID(), Value: Body{}.Uint(protocol.Number)}}}
 	})
+	return cmp.Or(err, refusal)
 }
 
 // Ask returns the answer of each node, including this one. It is nil for those that had not answered
