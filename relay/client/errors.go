@@ -63,7 +63,8 @@ var (
 
 // ErrOutcomeUnknown means that an operation has failed, but may nevertheless have taken effect, for example because the
 // relay's confirmation was lost. It applies to log entries, publications, messages to a room, changes of a group's
-// members and requests to join. An error that matches ErrOutcomeUnknown also matches the cause of the failure.
+// members and requests to join. Packages channel and service use the same error for their calls and requests. An error
+// that matches ErrOutcomeUnknown also matches the cause of the failure.
 //
 // ErrOutcomeUnknown does not apply to letters. docs/reference/delivery.md says after which errors a letter may have arrived.
 var ErrOutcomeUnknown = cause.ErrOutcomeUnknown

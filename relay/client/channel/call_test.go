@@ -17,6 +17,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
@@ -121,7 +122,7 @@ func TestDeadlineAndCancellationReachTheHandler(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := r.call(ctx, "")
-		requireErrors(t, err, channel.ErrOutcomeUnknown, context.DeadlineExceeded)
+		requireErrors(t, err, channel.ErrOutcomeUnknown, client.ErrOutcomeUnknown, context.DeadlineExceeded)
 		require.WithinDuration(t, time.Now(), <-deadlines, time.Millisecond)
 		_, err = r.call(ctx, "")
 		requireErrors(t, err, channel.ErrNotDelivered, context.DeadlineExceeded)

@@ -61,13 +61,13 @@ func (c *callChannel) call(ctx context.Context, request []byte) ([]byte, error) 
 		if len(answers) > 0 {
 			return c.result(<-answers)
 		}
-		return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, c.err)
+		return nil, fmt.Errorf("channel: %w, since the call was not answered: %w", ErrOutcomeUnknown, c.err)
 	case <-ctx.Done():
 		go func() { // the channel may be full; keeping the slot bounds these goroutines
 			_ = sendCall(context.Background(), c.channel, &protocol.Call{Kind: protocol.CallCancel, ID: id})
 			c.finish(id)
 		}()
-		return nil, fmt.Errorf("%w: %w", ErrOutcomeUnknown, ctx.Err())
+		return nil, fmt.Errorf("channel: %w, since the call was not answered: %w", ErrOutcomeUnknown, ctx.Err())
 	}
 }
 

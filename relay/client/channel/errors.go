@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
@@ -48,8 +49,8 @@ var (
 	ErrNotDelivered = errors.New("channel: call not delivered")
 
 	// ErrOutcomeUnknown means that the request was sent but not answered. The handler may have run, or
-	// may still run.
-	ErrOutcomeUnknown = errors.New("channel: outcome of the call unknown")
+	// may still run. It is the same error as [client.ErrOutcomeUnknown].
+	ErrOutcomeUnknown = client.ErrOutcomeUnknown
 )
 
 // A RemoteError is an error that the handler of a call returned.

@@ -50,7 +50,7 @@ func TestRequestWaitsForAnAbsentAgentUntilItsDeadline(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		backend := r.start(r.backend)
 		_, err := backend.ask(r.agent, "too early", time.Minute)
-		requireErrors(t, err, service.ErrOutcomeUnknown, context.DeadlineExceeded)
+		requireErrors(t, err, service.ErrOutcomeUnknown, client.ErrOutcomeUnknown, context.DeadlineExceeded)
 
 		var asking sync.WaitGroup
 		asking.Go(func() { backend.expectEcho(t, r.agent, "in time", time.Hour) })

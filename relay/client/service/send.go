@@ -17,8 +17,8 @@ var (
 	ErrNotDelivered = errors.New("service: the request was not delivered")
 
 	// ErrOutcomeUnknown means that the request was sent but not answered. The handler may have run, or may still
-	// begin before the deadline.
-	ErrOutcomeUnknown = errors.New("service: the request may have run")
+	// begin before the deadline. It is the same error as [client.ErrOutcomeUnknown].
+	ErrOutcomeUnknown = client.ErrOutcomeUnknown
 )
 
 var (
@@ -130,7 +130,7 @@ func (s *Service) ask(ctx context.Context, to crypto.PublicKey, envelope []byte)
 	if !mayHaveArrived {
 		return notDelivered(err)
 	}
-	return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	return fmt.Errorf("service: %w, and the request may have run: %w", ErrOutcomeUnknown, err)
 }
 
 func (s *Service) awaitEnd(ctx context.Context) error {
