@@ -39,18 +39,18 @@ type Client struct {
 	work            drain.Work
 	flushedFailures atomic.Uint64 // how many failures of work.Queue have been reported by Flush
 
-	out      *outbox.Outbox
-	seen     *store.Seen
-	requests *request.Table
-	subs     *subscription.Set
-	channels *endpoint.Table
-	links    *exchange.Table
-	records  *records.Table
-	files    *transfer.Manager
-	saved    *savedFiles
-	turns    fileTurns
+	out         *outbox.Outbox
+	seen        *store.Seen
+	requests    *request.Table
+	subs        *subscription.Set
+	channels    *endpoint.Table
+	connections *exchange.Table
+	records     *records.Table
+	files       *transfer.Manager
+	saved       *savedFiles
+	turns       fileTurns
 
-	link      *reconnector
+	keeper    *reconnector
 	cards     *cardPublisher
 	sender    *sender
 	publisher *publisher
@@ -93,7 +93,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		return c, nil
 	}
 	select {
-	case <-c.link.online:
+	case <-c.keeper.online:
 		c.awaitReady(ctx)
 		c.awaitSharing(ctx)
 		return c, nil
@@ -102,7 +102,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		return nil, c.Err()
 	case <-ctx.Done():
 		c.closeNow()
-		return nil, c.link.loginError(ctx.Err())
+		return nil, c.keeper.loginError(ctx.Err())
 	}
 }
 
@@ -110,7 +110,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 func (c *Client) awaitReady(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cardPatience)
 	defer cancel()
-	_, _ = c.links.Link(ctx) // waits for the capabilities
+	_, _ = c.connections.Await(ctx) // waits for the capabilities
 	c.cards.awaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.cfg.Secondary {
 		c.groups.driver.CatchUp(ctx)
@@ -145,8 +145,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	cfg.Logger = slog.New(endFilter{cfg.Logger.Handler(), c.life})
 	c.count = &counters{trace: cfg.Trace}
 	c.channels = endpoint.NewTable(c.requests, cfg.Identity, cfg.Logger)
-	c.links = exchange.NewTable()
-	parts := &extension.Parts{Identity: cfg.Identity, Endpoints: c.channels, Links: c.links, Logger: cfg.Logger, Drop: c.count.drop}
+	c.connections = exchange.NewTable()
+	parts := &extension.Parts{
+		Identity: cfg.Identity, Endpoints: c.channels, Connections: c.connections, Logger: cfg.Logger, Drop: c.count.drop,
+	}
 	parts.Standby = cfg.Standby
 	parts.Pool = cfg.Pool
 	parts.Work = &c.work
@@ -158,7 +160,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, &c.work.Queue, c.channels.InUse, c.requests.Online)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
-	c.link = newReconnector(cfg, c.out)
+	c.keeper = newReconnector(cfg, c.out)
 	defer func() {
 		if err != nil {
 			c.end(err)
@@ -184,10 +186,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 			return nil, err
 		}
 	}
-	if c.link.connector.stored, err = openTrust(ctx, cfg, s); err != nil {
+	if c.keeper.connector.stored, err = openTrust(ctx, cfg, s); err != nil {
 		return nil, err
 	}
-	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.link.connector.traffic}
+	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.keeper.connector.traffic}
 	directory.lookups = make(map[crypto.PublicKey]*cardLookup)
 	keys, sealer, err := openKeys(ctx, cfg, s, directory)
 	if err != nil {
@@ -200,10 +202,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	}
 	former := &formerCards{cfg: cfg, keys: keys, records: c.records, requests: c.requests}
 	former.load()
-	c.cards = newCardPublisher(cfg, keys, former, directory, &c.link.skew)
+	c.cards = newCardPublisher(cfg, keys, former, directory, &c.keeper.skew)
 	c.sender = &sender{
-		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.link.skew,
-		directory: directory, requests: c.requests, attempted: c.link.attempted,
+		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.keeper.skew,
+		directory: directory, requests: c.requests, attempted: c.keeper.attempted,
 	}
 	parts.Ask = c.sender.ask
 	parts.IsFailure = endsHandle
@@ -219,10 +221,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 		ExpectsOthers: func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() },
 	})
 	c.saved = newSavedFiles(cfg.Logger)
-	c.files = transfer.New(c.life, fileLink{c.sender}, cfg.Files.toTransfer(c.saved), cfg.Logger)
+	c.files = transfer.New(c.life, fileCourier{c.sender}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	notices := &noticeWorker{
 		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
-		links: c.links, work: make(chan struct{}, 1),
+		connections: c.connections, work: make(chan struct{}, 1),
 	}
 	c.consumer = &consumer{in: in, count: c.count, notices: notices, logger: cfg.Logger, maxAttempts: defaultMaxAttempts}
 	if cfg.Pool {
@@ -259,8 +261,9 @@ func (c *Client) run() {
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)
 	}()
-	c.end(c.link.run(c.life, session{
-		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, links: c.links, files: c.files, cards: c.cards,
+	c.end(c.keeper.run(c.life, session{
+		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, connections: c.connections,
+		files: c.files, cards: c.cards,
 		device:  extension.PartsOf(c).Device,
 		records: c.records, receiver: c.receiver,
 		receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs, keys: c.sender.sealer.LetterKeys},
@@ -297,7 +300,7 @@ func (c *Client) end(err error) bool {
 	c.out.Close(err, err != ErrClosed)
 	c.subs.Close(err)
 	c.channels.Close(err)
-	c.links.Close(err)
+	c.connections.Close(err)
 	c.requests.Close(err)
 	c.life.cancel()
 	return true

@@ -62,13 +62,13 @@ func (c *Client) awaitUnstored() {
 // Without the wait, answers could be lost: once a write to a closed connection fails, the relay may stop reading from
 // it. Other workers would then get the jobs again, and could not recognize them as repeats.
 func (c *Client) leavePool(ctx context.Context) {
-	link := c.links.Current()
-	if !c.cfg.Pool || link == nil {
+	conn := c.connections.Current()
+	if !c.cfg.Pool || conn == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, closePatience)
 	defer cancel()
-	defer context.AfterFunc(link.Context, cancel)()
+	defer context.AfterFunc(conn.Context, cancel)()
 	c.consumer.notices.flush(ctx)
 	c.consumer.worker.leave()
 	_, _ = c.Capabilities(ctx) // the response to any request shows that the earlier frames were read

@@ -116,7 +116,7 @@ func (r *reconnector) serve(ctx context.Context, conn *brepclient.Client, s sess
 	}
 	r.role.set(roleUnknown)
 	r.askLimit = r.askLimit || closedWith(err, frame.CodeTooLarge)
-	if closedWith(err, frame.CodeGoingAway) && slices.Contains(s.link.Features, passwire.ApplicantFeature) {
+	if closedWith(err, frame.CodeGoingAway) && slices.Contains(s.exchange.Features, passwire.ApplicantFeature) {
 		return fmt.Errorf("client: %w, probably as a guest: %w", retry.ErrDeliberate, err)
 	}
 	return err

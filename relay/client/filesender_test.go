@@ -114,7 +114,7 @@ func TestSealedPartWaitsForItsTurn(t *testing.T) {
 		require.NoError(t, err)
 		turn, result := make(chan struct{}), make(chan error)
 		go func() {
-			_, err := fileLink{s: a.sender}.SendPart(t.Context(), bob.Public(), offer, transfer.PartOptions{After: turn})
+			_, err := fileCourier{s: a.sender}.SendPart(t.Context(), bob.Public(), offer, transfer.PartOptions{After: turn})
 			result <- err
 		}()
 		time.Sleep(time.Second)

@@ -145,9 +145,10 @@ func TestRefusedInvitationCostsLittle(t *testing.T) {
 		block := append([]byte{0, 0, 128, 0}, make([]byte, 32<<10)...) // the relay accepts only a block that parses
 		for range 5 {
 			signed, err := roster.Sign(stranger.id, roster.Roster{Admins: roster.SignAdmins(stranger.id, randomID(), 1, nil), Serial: 1, Epoch: 1,
-				Relay: owner.links.Current().Relay, Members: []roster.Member{{Key: carol.key, Since: 1}}, KeyBlock: block})
+				Relay: owner.connections.Current().Relay, Members: []roster.Member{{Key: carol.key, Since: 1}}, KeyBlock: block})
 			require.NoError(t, err)
-			require.NoError(t, stranger.groups.driver.Rosters.Submit(stranger.links.Current(), groups.Submit{Roster: signed}))
+			conn := stranger.connections.Current()
+			require.NoError(t, stranger.groups.driver.Rosters.Submit(conn, groups.Submit{Roster: signed}))
 		}
 		for range 2 {
 			got.Store(0)

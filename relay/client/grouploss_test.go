@@ -184,7 +184,7 @@ func (m *teammate) invitations(t *testing.T, n, members int, victim crypto.Publi
 	for i := range members - 1 {
 		keys = append(keys, crypto.PublicKey{1, byte(i)})
 	}
-	draft := roster.Roster{Serial: 1, Epoch: 2000, Relay: m.links.Current().Relay}
+	draft := roster.Roster{Serial: 1, Epoch: 2000, Relay: m.connections.Current().Relay}
 	for _, k := range keys {
 		draft.Members = append(draft.Members, roster.Member{Key: k, Since: 1})
 	}
@@ -199,7 +199,7 @@ func (m *teammate) invitations(t *testing.T, n, members int, victim crypto.Publi
 		draft.KeyBlock = roster.NewKeyBlock(draft.Address(), key, logKeys).Encode()
 		signed, err := roster.Sign(m.id, draft)
 		require.NoError(t, err)
-		require.NoError(t, m.groups.driver.Rosters.Submit(m.links.Current(), groups.Submit{Roster: signed}))
+		require.NoError(t, m.groups.driver.Rosters.Submit(m.connections.Current(), groups.Submit{Roster: signed}))
 	}
 }
 

@@ -52,11 +52,11 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	}
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
-		Life: life, Client: groupSender{c.sender, c.cards, c.link.role},
+		Life: life, Client: groupSender{c.sender, c.cards, c.keeper.role},
 		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
-		Logger: app.Logger, Now: app.Now, Attempted: c.link.attempted, HasStore: app.Store != nil,
+		Logger: app.Logger, Now: app.Now, Attempted: c.keeper.attempted, HasStore: app.Store != nil,
 		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
-		Connections: c.links, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
+		Connections: c.connections, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		Drop: c.count.drop, IsTemporary: isTemporary, IsRefused: isRefused,
 	}
 	appends := extension.PartsOf(c).Appends
@@ -154,8 +154,8 @@ func (p *groupParts) retry(a *inbound.Arrival, failures int) {
 	}
 	p.driver.Tasks.Start(func() {
 		defer p.retryBytes.Add(-cost)
-		link, err := p.cfg.Connections.Link(p.cfg.Life)
-		if err == nil && retry.Sleep(link.Context, groupdriver.Backoff.Delay(failures)) {
+		conn, err := p.cfg.Connections.Await(p.cfg.Life)
+		if err == nil && retry.Sleep(conn.Context, groupdriver.Backoff.Delay(failures)) {
 			p.handle(a, failures+1)
 		}
 	})

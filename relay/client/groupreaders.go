@@ -16,12 +16,12 @@ import (
 // It waits for a connection, because the relay has to enforce the rule. If the relay keeps no logs, the error
 // matches [errors.ErrUnsupported].
 func (c *Client) NewReadOnlyGroup(ctx context.Context) (*Group, error) {
-	link, err := c.links.Link(ctx)
+	conn, err := c.connections.Await(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("client: creating a read-only group needs a connection to the relay: %w", err)
 	}
-	if !link.Supported {
-		return nil, link.Explain(logs.Feature, exchange.ErrUnsupported)
+	if !conn.Supported {
+		return nil, conn.Explain(logs.Feature, exchange.ErrUnsupported)
 	}
 	return c.newGroup(ctx, roster.WithReaders(randomID()))
 }

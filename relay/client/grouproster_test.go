@@ -376,7 +376,8 @@ func TestMemberRepairsRelay(t *testing.T) {
 		require.NoError(t, errors.Join(owner.Close(), bob.Close()))
 		for _, entries := range [][]*inbox.Entry{old, nil} {
 			r.restartWith(entries)
-			hosted := carol.groups.driver.Rosters.Fetch(carol.links.Current(), carol.name.Address(), groups.Fetch{Whole: true})
+			conn := carol.connections.Current()
+			hosted := carol.groups.driver.Rosters.Fetch(conn, carol.name.Address(), groups.Fetch{Whole: true})
 			require.NoError(t, hosted.Err)
 			require.Equal(t, bob.state().Roster.ID, hosted.Roster.ID)
 		}
@@ -506,7 +507,8 @@ func TestRelayRefusesBadRosters(t *testing.T) {
 			"malformed roster":      &damaged,
 			"too-large":             bob.successor(t, func(r *roster.Roster) { r.KeyBlock = make([]byte, 1<<20) }),
 		} {
-			require.ErrorContains(t, bob.groups.driver.Rosters.Submit(bob.links.Current(), groups.Submit{Roster: bad, Repair: true}), want)
+			repair := groups.Submit{Roster: bad, Repair: true}
+			require.ErrorContains(t, bob.groups.driver.Rosters.Submit(bob.connections.Current(), repair), want)
 		}
 		require.NoError(t, owner.Remove(t.Context(), bob.key))
 		requireTeam(t, owner)

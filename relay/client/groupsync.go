@@ -114,7 +114,7 @@ func (c *Client) syncLetters(ctx context.Context) error {
 		return c.awaitLetters(ctx)
 	}
 	for {
-		current, changed, err := c.link.role.await(ctx, c.life)
+		current, changed, err := c.keeper.role.await(ctx, c.life)
 		if err != nil || current != rolePrimary {
 			return err
 		}
@@ -134,7 +134,7 @@ func (c *Client) passInboxAsPrimary(ctx context.Context) error {
 	if err != nil || !c.cfg.Standby {
 		return err
 	}
-	if current, _ := c.link.role.get(); current != rolePrimary {
+	if current, _ := c.keeper.role.get(); current != rolePrimary {
 		return grouplinks.ErrNotPrimary
 	}
 	return nil

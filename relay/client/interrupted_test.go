@@ -162,7 +162,7 @@ func TestStoredPartsOutOfOrder(t *testing.T) {
 		for _, index := range []int{0, 2, 3, 1} {
 			content, err := all[index].Content()
 			require.NoError(t, err)
-			sent, err := fileLink{s: a.sender}.SendPart(t.Context(), bob.Public(), content, transfer.PartOptions{StoreFirst: true})
+			sent, err := fileCourier{s: a.sender}.SendPart(t.Context(), bob.Public(), content, transfer.PartOptions{StoreFirst: true})
 			require.NoError(t, err)
 			_, err = sent.Wait(t.Context())
 			require.NoError(t, err)

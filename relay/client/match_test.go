@@ -191,7 +191,7 @@ func TestMatchGivenUp(t *testing.T) {
 		}
 		require.EqualValues(t, 1, a.Stats().Publications)
 		// Who gives up last takes back what the others were given.
-		for a.link.pacer.messages.Allow() {
+		for a.keeper.pacer.messages.Allow() {
 		}
 		chess := find(t, a, "chess") // comes first
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

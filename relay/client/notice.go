@@ -72,15 +72,15 @@ const maxNotices = 1 << 14
 // A noticeWorker reports unreadable and discarded messages, and handles incoming notices. Both can wait for the
 // relay, so they run on a goroutine of their own, in order.
 type noticeWorker struct {
-	cfg    *Config
-	life   *lifetime
-	in     *inbound.Queue
-	count  *counters
-	out    *outbox.Outbox
-	sender *sender
-	cards  *cardPublisher
-	files  *transfer.Manager
-	links  *exchange.Table
+	cfg         *Config
+	life        *lifetime
+	in          *inbound.Queue
+	count       *counters
+	out         *outbox.Outbox
+	sender      *sender
+	cards       *cardPublisher
+	files       *transfer.Manager
+	connections *exchange.Table
 
 	work chan struct{} // with a capacity of one; signaled when the queue has jobs
 
@@ -222,14 +222,14 @@ var noticeBackoff = retry.Backoff{Min: 10 * time.Second, Max: 10 * time.Minute, 
 // discardLater calls discard again after a pause. It does nothing if the connection has ended by then, since the next
 // connection delivers the letter again.
 func (w *noticeWorker) discardLater(a *inbound.Arrival, n notice) {
-	link := w.links.Current()
-	if link == nil {
+	conn := w.connections.Current()
+	if conn == nil {
 		return
 	}
 	delay := noticeBackoff.Delay(n.refusals)
 	n.refusals++
 	time.AfterFunc(delay, func() {
-		if link.Context.Err() == nil {
+		if conn.Context.Err() == nil {
 			w.post(func(context.Context) { w.discard(a, n) })
 		}
 	})

@@ -147,7 +147,7 @@ func isStaleGroupLetter(f *frame.Brep, waited int64) bool {
 // skipUnsealed leaves an unsealed letter at the relay. The letter is not recorded as consumed, so that a Client that
 // admits it can still get it.
 func (r *receiver) skipUnsealed(s *brepclient.Client, f *frame.Brep) {
-	inbound.NewArrival(s, f, store.LetterKey{}).Leave(poolwire.NotSealed)
+	inbound.NewArrival(s, f, store.SeenKey{}).Leave(poolwire.NotSealed)
 	if !r.warned {
 		r.warned = true
 		r.cfg.Logger.Warn("client: skipping letters that are not sealed; Config.AcceptUnsealed admits them, "+
@@ -175,7 +175,7 @@ func (r *receiver) receiveRepeat(s *brepclient.Client, f *frame.Brep, verdict in
 		if l, _, err := openLetter(r.keys, f, time.Now()); err == nil {
 			isLate = inbound.IsLate(l.Deadline, r.cfg.Now())
 		}
-		r.notices.discardAgain(inbound.NewArrival(s, f, store.LetterKey{}), isLate)
+		r.notices.discardAgain(inbound.NewArrival(s, f, store.SeenKey{}), isLate)
 	}
 }
 
@@ -194,7 +194,7 @@ func (r *receiver) takes(l *Letter) bool {
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
 func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why error) {
-	a := inbound.NewArrival(s, f, store.LetterKey{})
+	a := inbound.NewArrival(s, f, store.SeenKey{})
 	waits := a.Kept && !r.cfg.DiscardUnreadable && !r.cfg.Pool
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):

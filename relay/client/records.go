@@ -47,7 +47,7 @@ type Record struct {
 func openRecords(ctx context.Context, c *Client, s *store.Store) (*records.Table, error) {
 	return records.Open(ctx, records.Config{
 		Life: c.life, Identity: c.cfg.Identity, Logger: c.cfg.Logger, Now: c.cfg.Now,
-		Stored: s.Records(), Connections: c.links, Requests: c.requests, RefusalCode: codeOfRefusal,
+		Stored: s.Records(), Connections: c.connections, Requests: c.requests, RefusalCode: codeOfRefusal,
 	})
 }
 

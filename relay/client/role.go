@@ -15,7 +15,7 @@ import (
 // IsPrimary reports whether the Client is connected as its identity's primary session, to which the relay delivers
 // letters. That is never so with Config.Secondary. See also Config.Standby and Trace.Primary.
 func (c *Client) IsPrimary() bool {
-	current, _ := c.link.role.get()
+	current, _ := c.keeper.role.get()
 	return current == rolePrimary && !c.cfg.Secondary
 }
 

@@ -40,29 +40,29 @@ import (
 // each incoming frame to the part that handles it.
 type session struct {
 	// These parts outlast the session.
-	cfg      *Config
-	out      *outbox.Outbox
-	requests *request.Table
-	subs     *subscription.Set
-	channels *endpoint.Table
-	links    *exchange.Table
-	records  *records.Table
-	device   *store.Device // may be nil
-	files    *transfer.Manager
-	cards    *cardPublisher
-	receiver *receiver
-	receipts *receiptHandler
-	pacer    *pacer
-	skew     *skew
-	relays   *relayList
-	role     *roleState
+	cfg         *Config
+	out         *outbox.Outbox
+	requests    *request.Table
+	subs        *subscription.Set
+	channels    *endpoint.Table
+	connections *exchange.Table
+	records     *records.Table
+	device      *store.Device // may be nil
+	files       *transfer.Manager
+	cards       *cardPublisher
+	receiver    *receiver
+	receipts    *receiptHandler
+	pacer       *pacer
+	skew        *skew
+	relays      *relayList
+	role        *roleState
 
 	warnOfMemory func() // logs once that the relay is not durable
 
 	transport transport.Conn // beneath conn
 	conn      *brepclient.Client
 	frames    *frameReader // of conn
-	link      *exchange.Link
+	exchange  *exchange.Conn
 	renewAt   time.Time     // when to renew the token of the login; zero means never
 	askLimit  bool          // see payloadLimit
 	skewed    chan struct{} // signaled when the local clock is found to be wrong
@@ -133,7 +133,7 @@ func (s *session) run(life context.Context, started func()) error {
 // defaultPingInterval is the time between PINGs on a stream.
 const defaultPingInterval = 30 * time.Second
 
-// probe lets a Client that only listens notice a dead link. The wait for each answer allows for the data ahead of it.
+// probe lets a Client that only listens notice a dead connection. The wait for each answer allows for the data ahead of it.
 func (s *session) probe(ctx context.Context) {
 	for retry.Sleep(ctx, defaultPingInterval) {
 		s.conn.Probe()
@@ -159,11 +159,13 @@ func (s *session) firstRequest() []byte {
 func (s *session) askCapabilities(ctx context.Context) *request.Call {
 	asked := s.cfg.Now()
 	s.receiver.in.AwaitRelay()
-	s.link = &exchange.Link{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
+	s.exchange = &exchange.Conn{Context: ctx, Relay: s.conn.Relay().Key, Write: s.write}
 	call, _ := s.requests.Post(s.firstRequest(), func(r *frame.Response, err error) {
-		link := &endpoint.Link{Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight}
+		forChannels := &endpoint.Conn{
+			Context: ctx, Send: s.sendChannelFrame, Probe: s.conn.Probe, LetterBytes: s.out.BytesInFlight,
+		}
 		if d, ok := s.transport.Value(netconn.Dialed{}).(*netconn.Dialed); ok {
-			link.Dialed = *d
+			forChannels.Dialed = *d
 		}
 		var relayTime int64
 		var quota outbox.Load
@@ -174,18 +176,19 @@ func (s *session) askCapabilities(ctx context.Context) *request.Call {
 			quota = quotaOf(caps)
 			s.out.SetQuota(quota)
 			s.compareClocks(asked, caps.Time)
-			link.Supported = slices.Contains(caps.Features, "channels")
-			link.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
+			forChannels.Supported = slices.Contains(caps.Features, "channels")
+			forChannels.MaxPayload = cmp.Or(caps.Limits.MessageBytes, maxPayload)
 			if ip := netconn.AddrOf(s.transport.RemoteAddr()); ip.IsValid() && caps.STUNPort > 0 && caps.STUNPort <= math.MaxUint16 {
-				link.STUN = netip.AddrPortFrom(ip, uint16(caps.STUNPort))
+				forChannels.STUN = netip.AddrPortFrom(ip, uint16(caps.STUNPort))
 			}
-			s.link.Features, s.link.Unavailable = caps.Features, caps.Unavailable
-			s.link.Supported, s.link.MaxPayload = slices.Contains(caps.Features, logs.Feature), min(link.MaxPayload, maxPayload)
+			s.exchange.Features, s.exchange.Unavailable = caps.Features, caps.Unavailable
+			s.exchange.Supported = slices.Contains(caps.Features, logs.Feature)
+			s.exchange.MaxPayload = min(forChannels.MaxPayload, maxPayload)
 		}
 		s.receiver.in.LearnRelay(relayTime, quota)
-		s.channels.Connect(link)
-		s.links.Connect(s.link)
-		s.receiver.groups.driver.Login().Connected(s.link, relayTime)
+		s.channels.Connect(forChannels)
+		s.connections.Connect(s.exchange)
+		s.receiver.groups.driver.Login().Connected(s.exchange, relayTime)
 	})
 	return call
 }
@@ -351,9 +354,9 @@ func (s *session) read(ctx context.Context) error {
 		case f.Type == frame.TypeMessage, f.Type == frame.TypeRoomMessage:
 			s.subs.Deliver(&f)
 		case f.Type == frame.TypeLogReply:
-			s.link.Deliver(&f)
+			s.exchange.Deliver(&f)
 		case f.Type == frame.TypeFileReply:
-			s.link.DeliverFile(&f)
+			s.exchange.DeliverFile(&f)
 		case f.Type == frame.TypeNodeInfo:
 			s.relays.learn(s.conn, f.Payload)
 		case f.Type == frame.TypeError:

@@ -79,7 +79,7 @@ func TestDiscoveredRelayGetsATokenOnlyWithShareToken(t *testing.T) {
 				}
 			})
 			synctest.Wait()
-			a.link.connector.relays.add("wss://discovered.example", nil)
+			a.keeper.connector.relays.add("wss://discovered.example", nil)
 			home.stop()
 			time.Sleep(3 * time.Minute)
 			require.True(t, a.requests.Online())

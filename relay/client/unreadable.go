@@ -21,19 +21,19 @@ const (
 // warning with their number. Its zero value is ready for concurrent use.
 type unreadableLetters struct {
 	mu      sync.Mutex
-	waiting map[store.LetterKey]struct{}
+	waiting map[store.SeenKey]struct{}
 	timer   *time.Timer // calls warn; nil until there is something to warn of
 	warn    func()      // does nothing after the first call
 }
 
-func (u *unreadableLetters) add(k store.LetterKey) {
+func (u *unreadableLetters) add(k store.SeenKey) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if _, known := u.waiting[k]; known || len(u.waiting) == maxUnreadable {
 		return
 	}
 	if u.waiting == nil {
-		u.waiting = make(map[store.LetterKey]struct{})
+		u.waiting = make(map[store.SeenKey]struct{})
 	}
 	u.waiting[k] = struct{}{}
 	if u.timer != nil && u.timer.Stop() {
@@ -41,7 +41,7 @@ func (u *unreadableLetters) add(k store.LetterKey) {
 	}
 }
 
-func (u *unreadableLetters) remove(k store.LetterKey) {
+func (u *unreadableLetters) remove(k store.SeenKey) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.waiting, k)

@@ -102,7 +102,7 @@ func (w *poolWorker) returnUnwanted() {
 }
 
 // announcedJobs holds the JOB frames of a session whose jobs have not arrived yet.
-type announcedJobs map[store.LetterKey]poolwire.Job
+type announcedJobs map[store.SeenKey]poolwire.Job
 
 func (jobs *announcedJobs) add(f *frame.Brep) {
 	job, err := poolwire.DecodeJob(f.Payload)
@@ -112,12 +112,12 @@ func (jobs *announcedJobs) add(f *frame.Brep) {
 	if *jobs == nil {
 		*jobs = make(announcedJobs)
 	}
-	(*jobs)[store.LetterKey{Sender: job.Sender, ID: f.ID}] = job
+	(*jobs)[store.SeenKey{Sender: job.Sender, ID: f.ID}] = job
 }
 
 // take returns what the relay has said about the job in a frame.
 func (jobs announcedJobs) take(f *frame.Brep) poolwire.Job {
-	k := store.LetterKey{Sender: f.Sender, ID: f.ID}
+	k := store.SeenKey{Sender: f.Sender, ID: f.ID}
 	job := jobs[k]
 	delete(jobs, k)
 	job.Attempt = min(max(job.Attempt, 1), math.MaxInt32)

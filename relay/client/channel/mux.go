@@ -149,7 +149,7 @@ func (m *Mux) run() {
 // write runs the writer on one connection after another. It takes no new one once the Mux has ended.
 func (m *Mux) write(ctx context.Context) {
 	for first := true; ; first = false {
-		link, err := m.endpoints.Link(m.life)
+		conn, err := m.endpoints.Await(m.life)
 		if err != nil {
 			return
 		}
@@ -157,7 +157,7 @@ func (m *Mux) write(ctx context.Context) {
 			m.dialed.reconnected()
 			m.accepted.reconnected()
 		}
-		m.writer.serve(ctx, link)
+		m.writer.serve(ctx, conn)
 	}
 }
 

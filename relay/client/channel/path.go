@@ -64,15 +64,15 @@ type turn struct {
 	first   bool // the next record is the first after a switch
 }
 
-func (t *turn) next(buf []byte, link *endpoint.Link) []byte {
-	c, competing := t.channel, link.LetterBytes()
+func (t *turn) next(buf []byte, conn *endpoint.Conn) []byte {
+	c, competing := t.channel, conn.LetterBytes()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t.queued = false; t != c.turn {
 		return nil // the channel has moved
 	}
 	c.stream.SetCompeting(competing)
-	limit := max(min(link.MaxPayload, c.recordLimit), minRecordLimit)
+	limit := max(min(conn.MaxPayload, c.recordLimit), minRecordLimit)
 	if t.first { // a small one measures the round trip without queues
 		limit, t.first = minRecordLimit, false
 	}

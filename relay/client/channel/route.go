@@ -156,7 +156,7 @@ func (r *route) Carry(ctx context.Context, carrier routing.Carrier, started func
 		}
 	}
 	running.Go(func() {
-		link.writer.serve(ctx, &endpoint.Link{
+		link.writer.serve(ctx, &endpoint.Conn{
 			Context: ctx, Supported: true, MaxPayload: frame.MaxChannelPayload,
 			LetterBytes: func() int { return 0 },
 			Send:        func(_ context.Context, payload []byte) error { return carrier.Send(payload) },

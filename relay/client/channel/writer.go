@@ -13,15 +13,15 @@ const maxPosted = 2048
 
 // A source has frames to send.
 type source interface {
-	// next returns a payload to send on link, for which it may use buf, or nil. A source that has more
+	// next returns a payload to send on conn, for which it may use buf, or nil. A source that has more
 	// schedules itself again.
-	next(buf []byte, link *endpoint.Link) []byte
+	next(buf []byte, conn *endpoint.Conn) []byte
 }
 
 // A posted frame is a source of itself.
 type posted []byte
 
-func (p posted) next([]byte, *endpoint.Link) []byte { return p }
+func (p posted) next([]byte, *endpoint.Conn) []byte { return p }
 
 // A writer sends the frames for the relay or for one direct path, one from each source in turn. A record is
 // sealed only when its turn has come, so it takes along everything that was written while it waited.
@@ -85,11 +85,11 @@ func (w *writer) pop() (s source, finished bool) {
 	return s, false
 }
 
-// serve uses link until it ends, ctx is done or the writer has finished.
-func (w *writer) serve(ctx context.Context, link *endpoint.Link) {
+// serve uses conn until it ends, ctx is done or the writer has finished.
+func (w *writer) serve(ctx context.Context, conn *endpoint.Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(link.Context, cancel)()
+	defer context.AfterFunc(conn.Context, cancel)()
 	var buf []byte
 	for ctx.Err() == nil {
 		s, finished := w.pop()
@@ -107,8 +107,8 @@ func (w *writer) serve(ctx context.Context, link *endpoint.Link) {
 			buf = make([]byte, frame.MaxChannelPayload)
 		}
 		// A relay ends the session for a frame that is too large.
-		payload := s.next(buf, link)
-		if payload != nil && link.Supported && len(payload) <= link.MaxPayload && link.Send(ctx, payload) != nil {
+		payload := s.next(buf, conn)
+		if payload != nil && conn.Supported && len(payload) <= conn.MaxPayload && conn.Send(ctx, payload) != nil {
 			<-ctx.Done() // the connection is ending
 		}
 	}

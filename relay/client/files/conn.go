@@ -20,7 +20,7 @@ var errReply = errors.New("files: the relay's reply is malformed")
 // A conn makes the requests of spec files.md on one connection. It is safe for concurrent use. The contexts
 // that its methods are given must end with the connection.
 type conn struct {
-	link     *exchange.Link
+	relay    *exchange.Conn
 	handlers sync.Map // from a frame's ID to a func(fileframe.Reply)
 
 	up, down *sharedWindow
@@ -29,10 +29,10 @@ type conn struct {
 	segmentTurn, readTurn, dataTurn, others semaphore
 }
 
-func connOf(link *exchange.Link) *conn {
-	return link.Files(func() exchange.FileReceiver {
+func connOf(relay *exchange.Conn) *conn {
+	return relay.Files(func() exchange.FileReceiver {
 		return &conn{
-			link: link, up: newSharedWindow(), down: newSharedWindow(),
+			relay: relay, up: newSharedWindow(), down: newSharedWindow(),
 			segmentTurn: make(semaphore, 1), readTurn: make(semaphore, 1), dataTurn: make(semaphore, 1), others: make(semaphore, 8),
 		}
 	}).(*conn)
@@ -88,7 +88,7 @@ func (c *conn) start(ctx context.Context, r *fileframe.Request, progress func())
 
 // send sends a frame of a call. If that fails, the call ends.
 func (c *conn) send(k *call, payload []byte) {
-	if c.link.Write(k.ctx, &frame.Brep{Type: frame.TypeFile, ID: k.id, Payload: payload}) != nil {
+	if c.relay.Write(k.ctx, &frame.Brep{Type: frame.TypeFile, ID: k.id, Payload: payload}) != nil {
 		k.end(exchange.ErrDisconnected)
 	}
 }
@@ -202,7 +202,7 @@ func (c *conn) sendData(k *call, data []byte, pieces *[]piece) error {
 			if w.inFlight >= w.size {
 				return false
 			}
-			n = max(min(len(data), w.dataBytes(), c.link.MaxPayload-1), 1)
+			n = max(min(len(data), w.dataBytes(), c.relay.MaxPayload-1), 1)
 			w.inFlight, *pieces = w.inFlight+n, append(*pieces, piece{n, time.Now()})
 			return true
 		})
@@ -221,7 +221,8 @@ func (c *conn) sendData(k *call, data []byte, pieces *[]piece) error {
 
 // abandon lets the relay free the memory of a SEGMENT, which it would otherwise keep for a minute.
 func (c *conn) abandon(k *call) {
-	ctx, cancel := context.WithTimeout(c.link.Context, time.Second)
+	ctx, cancel := context.WithTimeout(c.relay.Context, time.Second)
 	defer cancel()
-	_ = c.link.Write(ctx, &frame.Brep{Type: frame.TypeFile, ID: k.id, Payload: (&fileframe.Request{Op: fileframe.Data}).Append(nil)})
+	empty := &fileframe.Request{Op: fileframe.Data}
+	_ = c.relay.Write(ctx, &frame.Brep{Type: frame.TypeFile, ID: k.id, Payload: empty.Append(nil)})
 }

@@ -26,7 +26,7 @@ import (
 
 // The tests in this file send requests that Put and Open never would.
 
-func (p *person) conn() *conn { return connOf(extension.PartsOf(p.Client).Links.Current()) }
+func (p *person) conn() *conn { return connOf(extension.PartsOf(p.Client).Connections.Current()) }
 
 func (p *person) ask(r fileframe.Request) error {
 	_, err := p.conn().ask(p.w.Context(), &r)

@@ -45,7 +45,7 @@ type File struct {
 // Open fetches the start of a file, which has its name and type. The rest is fetched as it is read. ctx applies
 // until the file is closed, which the caller must do.
 func Open(ctx context.Context, c *client.Client, ref Ref) (*File, error) {
-	return open(ctx, remote{extension.PartsOf(c).Links, ref.Relay()}, ref)
+	return open(ctx, remote{extension.PartsOf(c).Connections, ref.Relay()}, ref)
 }
 
 func open(ctx context.Context, relay sealedReader, ref Ref) (*File, error) {

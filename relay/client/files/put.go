@@ -168,7 +168,7 @@ func (u *upload) finish(ctx context.Context, o *Options) error {
 	var result []byte
 	err := u.relay.do(ctx, func(ctx context.Context, c *conn) (err error) {
 		request.Op = fileframe.Finish // each connection may be to another node of a cluster, of another release
-		if o.Link && slices.Contains(c.link.Features, fileframe.PublicFeature) {
+		if o.Link && slices.Contains(c.relay.Features, fileframe.PublicFeature) {
 			request.Op = fileframe.FinishLink
 		}
 		result, err = c.ask(ctx, &request)
@@ -186,7 +186,7 @@ func (u *upload) finish(ctx context.Context, o *Options) error {
 
 // erase undoes a failed upload, if that can be done quickly.
 func (u *upload) erase(ctx context.Context) {
-	if u.created && u.relay.links.Current() != nil {
+	if u.created && u.relay.connections.Current() != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 		defer cancel()
 		_, _ = u.relay.ask(ctx, fileframe.Request{Op: fileframe.Erase, File: u.ref.Token})

@@ -26,27 +26,27 @@ var (
 
 // A remote is the relay of a file, across a client's connections.
 type remote struct {
-	links *exchange.Table
-	key   crypto.PublicKey
+	connections *exchange.Table
+	key         crypto.PublicKey
 }
 
 // connectedRelay returns the relay that the client is connected to, or will be next.
 func connectedRelay(ctx context.Context, c *client.Client) (remote, error) {
-	links := extension.PartsOf(c).Links
-	link, err := links.Link(ctx)
+	connections := extension.PartsOf(c).Connections
+	relay, err := connections.Await(ctx)
 	if err != nil {
 		return remote{}, err
 	}
-	r := remote{links, link.Relay}
-	return r, r.check(link)
+	r := remote{connections, relay.Relay}
+	return r, r.check(relay)
 }
 
-func (r remote) check(link *exchange.Link) error {
+func (r remote) check(relay *exchange.Conn) error {
 	switch {
-	case link.Relay != r.key:
+	case relay.Relay != r.key:
 		return ErrOtherRelay
-	case !slices.Contains(link.Features, fileframe.Feature):
-		return link.Explain(fileframe.Feature, ErrUnsupported)
+	case !slices.Contains(relay.Features, fileframe.Feature):
+		return relay.Explain(fileframe.Feature, ErrUnsupported)
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func (r remote) check(link *exchange.Link) error {
 // do calls f until it neither loses its connection nor gets a temporary refusal.
 func (r remote) do(ctx context.Context, f func(context.Context, *conn) error) error {
 	return repeat(ctx, func() error {
-		return r.links.Retry(ctx, func(link *exchange.Link) error { return r.try(ctx, link, f) })
+		return r.connections.Retry(ctx, func(relay *exchange.Conn) error { return r.try(ctx, relay, f) })
 	})
 }
 
@@ -82,14 +82,14 @@ func repeat(ctx context.Context, try func() error) error {
 	}
 }
 
-func (r remote) try(ctx context.Context, link *exchange.Link, f func(context.Context, *conn) error) error {
-	if err := r.check(link); err != nil {
+func (r remote) try(ctx context.Context, relay *exchange.Conn, f func(context.Context, *conn) error) error {
+	if err := r.check(relay); err != nil {
 		return err
 	}
-	linkCtx, cancel := context.WithCancelCause(ctx)
+	connCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(link.Context, func() { cancel(exchange.ErrDisconnected) })()
-	err := f(linkCtx, connOf(link))
+	defer context.AfterFunc(relay.Context, func() { cancel(exchange.ErrDisconnected) })()
+	err := f(connCtx, connOf(relay))
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -119,8 +119,8 @@ func (r remote) readChunks() int {
 
 // windows returns copies of the present connection's windows.
 func (r remote) windows() (up, down *window) {
-	if link := r.links.Current(); link != nil {
-		return connOf(link).up.get(), connOf(link).down.get()
+	if relay := r.connections.Current(); relay != nil {
+		return connOf(relay).up.get(), connOf(relay).down.get()
 	}
 	return &window{size: minWindow}, &window{size: minWindow}
 }

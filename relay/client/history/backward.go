@@ -27,9 +27,9 @@ func (l *Log) backward(ctx context.Context, w *walk, upTo uint64, n int, err *er
 		b := new(batch)
 		for n = min(n, maxBatch); len(b.entries) > 0 || !b.atStart; n = min(2*n, maxBatch) {
 			if len(b.entries) == 0 {
-				*err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
+				*err = l.reading(ctx, func(ctx context.Context, conn *exchange.Conn) error {
 					b = &batch{upTo: upTo}
-					return l.fetch(ctx, link, b, n)
+					return l.fetch(ctx, conn, b, n)
 				})
 				if *err != nil {
 					return
@@ -61,17 +61,17 @@ type batch struct {
 }
 
 // fetch fills a batch, with up to n entries.
-func (l *Log) fetch(ctx context.Context, link *exchange.Link, b *batch, n int) error {
-	if _, err := l.view(ctx, link, nil); err != nil {
+func (l *Log) fetch(ctx context.Context, conn *exchange.Conn, b *batch, n int) error {
+	if _, err := l.view(ctx, conn, nil); err != nil {
 		return err
 	}
 	q := logs.Read{Log: l.id, Mode: logs.Before, After: logs.Anchor{Seq: b.upTo + 1}, Credit: uint32(n)}
 	for repaired := false; ; repaired = true {
-		reply, err := link.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
+		reply, err := conn.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
 		if err != nil {
 			return err
 		}
-		if b.view, err = l.view(ctx, link, &reply.Roster); err != nil {
+		if b.view, err = l.view(ctx, conn, &reply.Roster); err != nil {
 			return err
 		}
 		if reply.Code == frame.CodeNotInRoom && !repaired { // view has presented the roster

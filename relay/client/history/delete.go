@@ -62,13 +62,13 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 		}
 	}
 	var members []crypto.PublicKey
-	err := l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-		view, err := l.mayDelete(ctx, link, all)
+	err := l.reading(ctx, func(ctx context.Context, conn *exchange.Conn) error {
+		view, err := l.mayDelete(ctx, conn, all)
 		if err != nil {
 			return err
 		}
 		members = l.everyMember(view)
-		return l.lookUpAll(ctx, link, members, all)
+		return l.lookUpAll(ctx, conn, members, all)
 	})
 	if err == nil {
 		err = l.search(ctx, slices.DeleteFunc(slices.Clone(all), func(d *deletion) bool { return d.found }))
@@ -85,20 +85,20 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	return l.announce(ctx, all)
 }
 
-func (l *Log) mayDelete(ctx context.Context, link *exchange.Link, all []*deletion) (*extension.View, error) {
+func (l *Log) mayDelete(ctx context.Context, conn *exchange.Conn, all []*deletion) (*extension.View, error) {
 	self := l.parts.Identity.Public()
-	view, err := l.sealingView(ctx, link, nil, nil)
+	view, err := l.sealingView(ctx, conn, nil, nil)
 	switch {
 	case err != nil:
 		return nil, err
 	case l.isReader(view):
 		return nil, errReadOnly
-	case !slices.Contains(link.Features, logs.DeleteFeature):
-		return nil, link.Explain(logs.DeleteFeature, errCannotDelete)
+	case !slices.Contains(conn.Features, logs.DeleteFeature):
+		return nil, conn.Explain(logs.DeleteFeature, errCannotDelete)
 	case self == l.group.Owner() || !slices.ContainsFunc(all, func(d *deletion) bool { return !d.id.isBy(self) }):
 		return view, nil
 	}
-	view, err = l.latestView(ctx, link)
+	view, err = l.latestView(ctx, conn)
 	if err == nil && !view.Admins.Has(self) {
 		return nil, errNotAuthor
 	}

@@ -30,7 +30,7 @@ type script struct {
 
 func (s *script) Ended(crypto.PublicKey, crypto.GroupID) <-chan struct{} { return nil }
 
-func (s *script) View(context.Context, *exchange.Link, crypto.PublicKey, crypto.GroupID, *[16]byte) (*extension.View, error) {
+func (s *script) View(context.Context, *exchange.Conn, crypto.PublicKey, crypto.GroupID, *[16]byte) (*extension.View, error) {
 	return s.view, nil
 }
 
@@ -39,8 +39,8 @@ func (w *world) scripted(features []string, answer func(*script, logs.Read) logs
 	s := &script{view: &extension.View{Has: func(crypto.PublicKey) bool { return true }}}
 	s.sent = make(map[uint32][]byte)
 	s.view.Keys = roster.LogKeys{s.view.Current}
-	link := &exchange.Link{Context: w.Context(), Supported: true, MaxPayload: maxBody, Features: features}
-	link.Write = func(_ context.Context, f *frame.Brep) error {
+	conn := &exchange.Conn{Context: w.Context(), Supported: true, MaxPayload: maxBody, Features: features}
+	conn.Write = func(_ context.Context, f *frame.Brep) error {
 		q, _ := logs.DecodeRead(f.Payload)
 		if q.Mode == logs.Stop {
 			return nil
@@ -51,12 +51,12 @@ func (w *world) scripted(features []string, answer func(*script, logs.Read) logs
 		if s.replies > 2000 {
 			reply = logs.Reply{Code: frame.CodeDenied, Reason: "the reader goes on for ever"}
 		}
-		link.Deliver(&frame.Brep{ID: f.ID, Payload: reply.Append(nil)})
+		conn.Deliver(&frame.Brep{ID: f.ID, Payload: reply.Append(nil)})
 		return nil
 	}
-	parts := &extension.Parts{Identity: testenv.Identity(w), Links: exchange.NewTable(), Rosters: s, Work: new(drain.Work)}
+	parts := &extension.Parts{Identity: testenv.Identity(w), Connections: exchange.NewTable(), Rosters: s, Work: new(drain.Work)}
 	parts.Drop = func(crypto.PublicKey, error) {}
-	parts.Links.Connect(link)
+	parts.Connections.Connect(conn)
 	s.log = &Log{id: logID(logs.Group{}, logs.KindFeed, "notes"), group: w.ann.group(), parts: parts}
 	s.log.limits = readLimits{entries: 150, bytes: 1 << 30, held: 100, repeats: 50}
 	s.log.writer = newWriter(s.log)

@@ -30,18 +30,18 @@ func outdatedBy(r *logs.Reply, epoch uint32) *outdated {
 
 // sealingView is writableView. After a refusal it insists on a later epoch, so that a relay cannot keep a writer in a loop.
 // If the result shows the client as a reader, the relay's roster does too.
-func (l *Log) sealingView(ctx context.Context, link *exchange.Link, seen *[16]byte, refused *outdated) (*extension.View, error) {
+func (l *Log) sealingView(ctx context.Context, conn *exchange.Conn, seen *[16]byte, refused *outdated) (*extension.View, error) {
 	if refused == nil {
-		v, err := l.writableView(ctx, link, seen)
+		v, err := l.writableView(ctx, conn, seen)
 		if err == nil && l.isReader(v) {
-			return l.latestView(ctx, link)
+			return l.latestView(ctx, conn)
 		}
 		return v, err
 	}
 	if isRefusedForMove(refused.reply) {
-		return nil, cmp.Or(l.checkMove(ctx, link, refused.reply), refusal(refused.reply))
+		return nil, cmp.Or(l.checkMove(ctx, conn, refused.reply), refusal(refused.reply))
 	}
-	v, err := l.writableView(ctx, link, &refused.reply.Roster)
+	v, err := l.writableView(ctx, conn, &refused.reply.Roster)
 	switch {
 	case err == nil && v.Current.Epoch > refused.epoch:
 		return v, nil

@@ -199,10 +199,10 @@ func TestEpochsChangeUnderABusyWriter(t *testing.T) {
 
 // answering replaces the script's relay by one that has the feature, and passes each entry and snapshot to a function.
 func (s *script) answering(ctx context.Context, got func(f *frame.Brep, reply func(frame.Code))) {
-	link := &exchange.Link{Context: ctx, Supported: true, MaxPayload: maxBody}
-	link.Write = func(_ context.Context, f *frame.Brep) error {
+	conn := &exchange.Conn{Context: ctx, Supported: true, MaxPayload: maxBody}
+	conn.Write = func(_ context.Context, f *frame.Brep) error {
 		reply := func(code frame.Code) {
-			link.Deliver(&frame.Brep{ID: f.ID, Payload: (&logs.Reply{Flags: logs.Last, Code: code}).Append(nil)})
+			conn.Deliver(&frame.Brep{ID: f.ID, Payload: (&logs.Reply{Flags: logs.Last, Code: code}).Append(nil)})
 		}
 		if f.Type == frame.TypeRead {
 			reply(0)
@@ -211,7 +211,7 @@ func (s *script) answering(ctx context.Context, got func(f *frame.Brep, reply fu
 		}
 		return nil
 	}
-	s.log.parts.Links.Connect(link)
+	s.log.parts.Connections.Connect(conn)
 }
 
 func TestRelayRefusesTheCurrentEpoch(t *testing.T) {

@@ -414,9 +414,9 @@ func TestRunFollowsWhatAnEarlierClientHasLeft(t *testing.T) {
 		p.Body = make([]byte, entryHeadSize)
 		(&entryHead{run: [8]byte{byte(i)}, number: 1}).put(p.Body)
 	}
-	w, link := &writer{log: &Log{parts: new(extension.Parts)}, queue: []*pending{left, own}}, new(exchange.Link)
-	first, _ := w.next(link)
-	second, _ := w.next(link)
+	w, conn := &writer{log: &Log{parts: new(extension.Parts)}, queue: []*pending{left, own}}, new(exchange.Conn)
+	first, _ := w.next(conn)
+	second, _ := w.next(conn)
 	assert.Equal(t, &transmission{entry: left}, first)
 	assert.Equal(t, &transmission{entry: own, previous: left.Body[:linkSize], fresh: true, follows: true}, second)
 }

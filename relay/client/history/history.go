@@ -83,11 +83,11 @@ func Open(ctx context.Context, group *client.Group, name string, o *Options) (*L
 	}
 
 	if !l.parts.IsOffline() || !l.parts.Rosters.IsHosted(group.Owner(), group.ID()) {
-		err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
-			if err := l.parts.Rosters.Host(ctx, link, group.Owner(), group.ID()); err != nil {
+		err := l.parts.Connections.Retry(ctx, func(conn *exchange.Conn) error {
+			if err := l.parts.Rosters.Host(ctx, conn, group.Owner(), group.ID()); err != nil {
 				return err
 			}
-			return l.checkAccess(ctx, link)
+			return l.checkAccess(ctx, conn)
 		})
 		if err != nil {
 			return nil, err
@@ -115,21 +115,21 @@ func logID(address logs.Group, kind logs.Kind, name string) logs.ID {
 }
 
 // checkAccess asks the relay once whether the log may be read, and whether it is empty.
-func (l *Log) checkAccess(ctx context.Context, link *exchange.Link) error {
+func (l *Log) checkAccess(ctx context.Context, conn *exchange.Conn) error {
 	if l.checked.Load() {
 		return nil
 	}
-	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
+	reply, err := conn.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
 	if err != nil {
 		return err
 	}
-	if err := l.checkMove(ctx, link, reply); err != nil && !isMoved(err) { // the log can still be read
+	if err := l.checkMove(ctx, conn, reply); err != nil && !isMoved(err) { // the log can still be read
 		return err
 	}
 	l.foundEmpty.Store(reply.Flags&logs.CaughtUp != 0)
 	l.checked.Store(reply.Code == 0)
 	if reply.Code == frame.CodeNotInRoom {
-		_, err = l.view(ctx, link, &reply.Roster)
+		_, err = l.view(ctx, conn, &reply.Roster)
 		return unlistedError(reply, err)
 	}
 	return refusal(reply)
@@ -232,13 +232,13 @@ func (l *Log) check(c Cursor) error {
 }
 
 // view returns the group's roster and keys. seen is the roster that a reply has named, or nil.
-func (l *Log) view(ctx context.Context, link *exchange.Link, seen *[16]byte) (*extension.View, error) {
-	return l.parts.Rosters.View(ctx, link, l.group.Owner(), l.group.ID(), seen)
+func (l *Log) view(ctx context.Context, conn *exchange.Conn, seen *[16]byte) (*extension.View, error) {
+	return l.parts.Rosters.View(ctx, conn, l.group.Owner(), l.group.ID(), seen)
 }
 
 // writableView is view, but also fails while the roster awaits a repair.
-func (l *Log) writableView(ctx context.Context, link *exchange.Link, seen *[16]byte) (*extension.View, error) {
-	v, err := l.view(ctx, link, seen)
+func (l *Log) writableView(ctx context.Context, conn *exchange.Conn, seen *[16]byte) (*extension.View, error) {
+	v, err := l.view(ctx, conn, seen)
 	if err != nil {
 		return nil, err
 	}
@@ -248,10 +248,10 @@ func (l *Log) writableView(ctx context.Context, link *exchange.Link, seen *[16]b
 // call sends a frame, on one connection after another, until the relay replies. It builds a snapshot again if the relay
 // has a later epoch.
 func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep) (reply *logs.Reply, err error) {
-	err = l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
+	err = l.parts.Connections.Retry(ctx, func(conn *exchange.Conn) error {
 		var refused *outdated
 		for {
-			v, err := l.sealingView(ctx, link, nil, refused)
+			v, err := l.sealingView(ctx, conn, nil, refused)
 			if err != nil {
 				return err
 			}
@@ -262,7 +262,7 @@ func (l *Log) call(ctx context.Context, build func(*extension.View) *frame.Brep)
 			if f.Type == frame.TypeSnapshot {
 				f.Flags |= logs.FlagCurrent
 			}
-			reply, err = link.Call(ctx, f)
+			reply, err = conn.Call(ctx, f)
 			if err != nil {
 				return err
 			}

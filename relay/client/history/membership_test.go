@@ -472,7 +472,7 @@ func testBusyAdmin(t *testing.T, edit func(*watchedWorld, *roster.Roster)) {
 		w.ann.network.Set(relaytest.Faults{Delay: 30 * time.Millisecond}, relaytest.Faults{Delay: 30 * time.Millisecond})
 		w.bob.Close()
 		w.bob.connect(func(c *client.Config) { c.Store, c.Secondary = nil, true }) // it does nothing by itself
-		link, rosters := extension.PartsOf(w.bob.Client).Links.Current(), w.rosters()
+		conn, rosters := extension.PartsOf(w.bob.Client).Connections.Current(), w.rosters()
 		last := rosters[len(rosters)-1]
 
 		ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
@@ -488,7 +488,7 @@ func testBusyAdmin(t *testing.T, edit func(*watchedWorld, *roster.Roster)) {
 				if !assert.NoError(w, err) {
 					return
 				}
-				reply, err := link.Call(ctx, newFrame(frame.TypeRoster, slices.Concat([]byte{0}, signed.Encoded, signed.KeyBlock)))
+				reply, err := conn.Call(ctx, newFrame(frame.TypeRoster, slices.Concat([]byte{0}, signed.Encoded, signed.KeyBlock)))
 				if err == nil && reply.Code == 0 {
 					last = signed
 					changes.Add(1)

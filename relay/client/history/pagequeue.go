@@ -19,7 +19,7 @@ var errCredit = errors.New("history: the relay sent more than was asked for")
 
 // A pageQueue buffers the replies to one READ frame.
 type pageQueue struct {
-	link    *exchange.Link
+	conn    *exchange.Conn
 	id      [16]byte
 	arrived chan struct{}
 
@@ -31,10 +31,10 @@ type pageQueue struct {
 }
 
 // follow asks the relay for the entries after an anchor.
-func follow(ctx context.Context, link *exchange.Link, log logs.ID, after logs.Anchor) (*pageQueue, error) {
+func follow(ctx context.Context, conn *exchange.Conn, log logs.ID, after logs.Anchor) (*pageQueue, error) {
 	f := newFrame(frame.TypeRead, (&logs.Read{Log: log, After: after, Credit: credit}).Append(nil))
-	q := &pageQueue{link: link, id: f.ID, arrived: make(chan struct{}, 1)}
-	return q, link.Send(ctx, f, q.add)
+	q := &pageQueue{conn: conn, id: f.ID, arrived: make(chan struct{}, 1)}
+	return q, conn.Send(ctx, f, q.add)
 }
 
 func sizeOf(r *logs.Reply) int {
@@ -64,7 +64,7 @@ func (q *pageQueue) next(ctx context.Context) (*logs.Reply, error) {
 		}
 		select {
 		case <-q.arrived:
-		case <-q.link.Context.Done():
+		case <-q.conn.Context.Done():
 			return nil, exchange.ErrDisconnected
 		case <-ctx.Done():
 		}
@@ -84,12 +84,12 @@ func (q *pageQueue) take() (r *logs.Reply, err error) {
 
 // stop ends the read, unless the relay has.
 func (q *pageQueue) stop(log logs.ID) {
-	q.link.Forget(q.id)
+	q.conn.Forget(q.id)
 	q.mu.Lock()
 	ended := q.ended
 	q.mu.Unlock()
 	if !ended {
 		f := &frame.Brep{Type: frame.TypeRead, ID: q.id, Payload: (&logs.Read{Log: log, Mode: logs.Stop}).Append(nil)}
-		go func() { _ = q.link.Send(q.link.Context, f, nil) }() // the read also ends with the connection
+		go func() { _ = q.conn.Send(q.conn.Context, f, nil) }() // the read also ends with the connection
 	}
 }

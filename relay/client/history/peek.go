@@ -27,8 +27,8 @@ func Peek(ctx context.Context, group *client.Group, name string, n int) iter.Seq
 }
 
 func (l *Log) peek(ctx context.Context, n int, yield func(*Entry, error) bool) error {
-	err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error {
-		return l.parts.Rosters.Host(ctx, link, l.group.Owner(), l.group.ID())
+	err := l.parts.Connections.Retry(ctx, func(conn *exchange.Conn) error {
+		return l.parts.Rosters.Host(ctx, conn, l.group.Owner(), l.group.ID())
 	})
 	if err != nil {
 		return err
@@ -54,8 +54,8 @@ func (l *Log) AwaitChange(ctx context.Context, after Cursor) error {
 		return err
 	}
 	w := &watcher{after: after.anchor}
-	err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-		return l.parts.Retry.Do(ctx, &w.outage, link.Context.Done(), func() error { return l.feed(ctx, link, w) })
+	err = l.reading(ctx, func(ctx context.Context, conn *exchange.Conn) error {
+		return l.parts.Retry.Do(ctx, &w.outage, conn.Context.Done(), func() error { return l.feed(ctx, conn, w) })
 	})
 	if err == errStopped {
 		return nil

@@ -47,14 +47,14 @@ func (l *Log) Read(ctx context.Context, from Cursor) iter.Seq2[*Entry, error] {
 }
 
 // reading calls f with one connection after another, once the entries that Open found unsent have ended.
-func (l *Log) reading(ctx context.Context, f func(context.Context, *exchange.Link) error) error {
+func (l *Log) reading(ctx context.Context, f func(context.Context, *exchange.Conn) error) error {
 	ctx, cancel := l.whileMember(ctx)
 	defer cancel(nil)
 	select {
 	case <-l.writer.resumed:
 	case <-ctx.Done():
 	}
-	err := l.parts.Links.Retry(ctx, func(link *exchange.Link) error { return f(ctx, link) })
+	err := l.parts.Connections.Retry(ctx, func(conn *exchange.Conn) error { return f(ctx, conn) })
 	if errors.Is(err, context.Canceled) && context.Cause(ctx) == client.ErrRemoved {
 		return client.ErrRemoved
 	}
@@ -83,11 +83,11 @@ type consumer interface {
 }
 
 // feed passes the log's pages to c, until there is an error.
-func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
-	if _, err := l.view(ctx, link, nil); err != nil {
+func (l *Log) feed(ctx context.Context, conn *exchange.Conn, c consumer) error {
+	if _, err := l.view(ctx, conn, nil); err != nil {
 		return err
 	}
-	pages, err := follow(ctx, link, l.id, c.anchor())
+	pages, err := follow(ctx, conn, l.id, c.anchor())
 	defer func() { pages.stop(l.id) }()
 	var stalls stallCounter
 	for repaired := false; err == nil; {
@@ -96,7 +96,7 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 			break
 		}
 		var view *extension.View
-		if view, err = l.view(ctx, link, &page.Roster); err != nil {
+		if view, err = l.view(ctx, conn, &page.Roster); err != nil {
 			break
 		}
 		stalls.add(page)
@@ -114,10 +114,10 @@ func (l *Log) feed(ctx context.Context, link *exchange.Link, c consumer) error {
 			err = c.readPage(ctx, view, page)
 		}
 		if err == nil && page.Code == 0 {
-			err = l.checkMove(ctx, link, page)
+			err = l.checkMove(ctx, conn, page)
 		}
 		if err == nil && page.Flags&logs.Last != 0 {
-			pages, err = follow(ctx, link, l.id, c.anchor())
+			pages, err = follow(ctx, conn, l.id, c.anchor())
 		}
 	}
 	return err
@@ -163,10 +163,10 @@ type reader struct {
 	expired  bool // the next entry has to report that
 }
 
-func (r *reader) readOn(ctx context.Context, link *exchange.Link) error {
-	return r.log.parts.Retry.Do(ctx, &r.outage, link.Context.Done(), func() error {
+func (r *reader) readOn(ctx context.Context, conn *exchange.Conn) error {
+	return r.log.parts.Retry.Do(ctx, &r.outage, conn.Context.Done(), func() error {
 		r.caughtUp, r.anyStart = false, false
-		return r.log.feed(ctx, link, r)
+		return r.log.feed(ctx, conn, r)
 	})
 }
 

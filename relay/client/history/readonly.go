@@ -29,13 +29,13 @@ func (l *Log) readerError() error {
 }
 
 // latestView is writableView, but first asks the relay which roster it has, since the client may just have become an admin.
-func (l *Log) latestView(ctx context.Context, link *exchange.Link) (*extension.View, error) {
-	reply, err := link.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
+func (l *Log) latestView(ctx context.Context, conn *exchange.Conn) (*extension.View, error) {
+	reply, err := conn.Call(ctx, newFrame(frame.TypeRead, (&logs.Read{Log: l.id, Mode: logs.Check}).Append(nil)))
 	if err != nil {
 		return nil, err
 	}
-	if err := l.checkMove(ctx, link, reply); err != nil && !isMoved(err) { // Group.Err now reports the move
+	if err := l.checkMove(ctx, conn, reply); err != nil && !isMoved(err) { // Group.Err now reports the move
 		return nil, err
 	}
-	return l.writableView(ctx, link, &reply.Roster)
+	return l.writableView(ctx, conn, &reply.Roster)
 }

@@ -37,17 +37,17 @@ func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
 		return Cursor{}, fmt.Errorf("%w: %w", ErrNotFound, err)
 	}
 	target, isByMember := &deletion{id: parsed}, false
-	err = l.reading(ctx, func(ctx context.Context, link *exchange.Link) error {
-		view, err := l.view(ctx, link, nil)
+	err = l.reading(ctx, func(ctx context.Context, conn *exchange.Conn) error {
+		view, err := l.view(ctx, conn, nil)
 		if err != nil {
 			return err
 		}
 		members := l.everyMember(view)
 		isByMember = slices.ContainsFunc(members, parsed.isBy)
-		if !slices.Contains(link.Features, logs.DeleteFeature) {
+		if !slices.Contains(conn.Features, logs.DeleteFeature) {
 			return nil
 		}
-		return l.lookUpAll(ctx, link, members, []*deletion{target})
+		return l.lookUpAll(ctx, conn, members, []*deletion{target})
 	})
 	if err == nil && !target.found {
 		err = l.search(ctx, []*deletion{target})
@@ -84,13 +84,13 @@ func (l *Log) everyMember(view *extension.View) []crypto.PublicKey {
 }
 
 // lookUpAll asks the relay for each entry that has not been found.
-func (l *Log) lookUpAll(ctx context.Context, link *exchange.Link, members []crypto.PublicKey, all []*deletion) error {
+func (l *Log) lookUpAll(ctx context.Context, conn *exchange.Conn, members []crypto.PublicKey, all []*deletion) error {
 	for batch := range slices.Chunk(all, concurrentLookups) {
 		errs := make([]error, len(batch))
 		var asking sync.WaitGroup
 		for i, d := range batch {
 			if author := slices.IndexFunc(members, d.id.isBy); author >= 0 && !d.found {
-				asking.Go(func() { errs[i] = l.lookUp(ctx, link, members[author], d) })
+				asking.Go(func() { errs[i] = l.lookUp(ctx, conn, members[author], d) })
 			}
 		}
 		asking.Wait()
@@ -102,13 +102,13 @@ func (l *Log) lookUpAll(ctx context.Context, link *exchange.Link, members []cryp
 }
 
 // lookUp adds the relay's entry to a deletion unless it was resent, in which case it need not be the only copy.
-func (l *Log) lookUp(ctx context.Context, link *exchange.Link, author crypto.PublicKey, d *deletion) error {
+func (l *Log) lookUp(ctx context.Context, conn *exchange.Conn, author crypto.PublicKey, d *deletion) error {
 	q := logs.Read{Log: l.id, Mode: logs.Find, After: logs.Anchor{ID: [16]byte(d.id[idFrameAt:])}, Sender: author}
-	reply, err := link.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
+	reply, err := conn.Call(ctx, newFrame(frame.TypeRead, q.Append(nil)))
 	if err != nil || len(reply.Entries) != 1 {
 		return err // after a refusal, the search finds the entry or the cause
 	}
-	view, err := l.view(ctx, link, &reply.Roster)
+	view, err := l.view(ctx, conn, &reply.Roster)
 	if err != nil {
 		return err
 	}

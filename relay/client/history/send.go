@@ -16,7 +16,7 @@ import (
 
 // send is the writer's goroutine. It runs until no entry is left, or the client ends. Its entries then stay in the Store.
 func (w *writer) send() {
-	err := w.log.parts.Links.Retry(context.Background(), w.sendOn)
+	err := w.log.parts.Connections.Retry(context.Background(), w.sendOn)
 	if err == nil {
 		return
 	}
@@ -34,9 +34,9 @@ func (w *writer) send() {
 	})
 }
 
-func (w *writer) sendOn(link *exchange.Link) error {
+func (w *writer) sendOn(conn *exchange.Conn) error {
 	for {
-		t, idle := w.next(link)
+		t, idle := w.next(conn)
 		switch {
 		case idle:
 			return nil
@@ -44,20 +44,20 @@ func (w *writer) sendOn(link *exchange.Link) error {
 			select {
 			case <-w.wake:
 				continue
-			case <-link.Context.Done():
+			case <-conn.Context.Done():
 				return exchange.ErrDisconnected
 			}
 		}
-		err := w.transmit(link, t)
+		err := w.transmit(conn, t)
 		switch {
-		case link.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
+		case conn.Context.Err() != nil || errors.Is(err, exchange.ErrDisconnected):
 			return exchange.ErrDisconnected
 		case errors.Is(err, client.ErrClosed):
 			return err
 		case errors.Is(err, client.ErrTooLarge), errors.Is(err, errCannotDelete):
 			w.reject(t.entry, err)
 		case w.log.parts.RetryQueued.Covers(err):
-			retry.Sleep(link.Context, w.postpone(t, err))
+			retry.Sleep(conn.Context, w.postpone(t, err))
 		case err != nil:
 			w.failAll(err)
 		}
@@ -72,7 +72,7 @@ func (w *writer) postpone(t *transmission, err error) time.Duration {
 		w.settle(t.entry, nil, err)
 		return 0
 	}
-	t.entry.link = nil
+	t.entry.conn = nil
 	w.seen = cmp.Or(w.seen, t.seen)
 	pause, ok := w.log.parts.RetryQueued.Next(&w.outage, err)
 	if !ok {
@@ -101,19 +101,19 @@ type transmission struct {
 	outdated *outdated // nil unless this is the first entry after such a refusal
 }
 
-// next returns the next entry to send on link, or nil if there is none yet. If idle is true, the goroutine
+// next returns the next entry to send on conn, or nil if there is none yet. If idle is true, the goroutine
 // must end.
-func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
+func (w *writer) next(conn *exchange.Conn) (t *transmission, idle bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var refusal *outdated
-	if w.held == link {
-		if slices.ContainsFunc(w.queue, func(p *pending) bool { return p.link == link && p.outdated == nil }) {
+	if w.held == conn {
+		if slices.ContainsFunc(w.queue, func(p *pending) bool { return p.conn == conn && p.outdated == nil }) {
 			return nil, false
 		}
 		refusal = w.release()
 	}
-	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.link != link })
+	i := slices.IndexFunc(w.queue, func(p *pending) bool { return p.conn != conn })
 	if i < 0 || !w.queue[i].recorded || i > 0 && (w.outage.Ongoing() || w.queue[i].lastAttempt) {
 		w.running = len(w.queue) > 0
 		return nil, !w.running
@@ -121,7 +121,7 @@ func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
 	p := w.queue[i]
 	t = &transmission{entry: p, previous: w.previous(i), fresh: !p.sent && !p.inherited, seen: w.seen, outdated: refusal}
 	t.follows = i > 0
-	p.link = link
+	p.conn = conn
 	p.outdated = nil
 	w.seen = nil
 	return t, false
@@ -130,9 +130,9 @@ func (w *writer) next(link *exchange.Link) (t *transmission, idle bool) {
 // release lets the outdated entries be sent again, and returns the last of their refusals, or nil. The caller holds mu.
 func (w *writer) release() (last *outdated) {
 	for _, p := range w.queue {
-		if p.link == w.held {
+		if p.conn == w.held {
 			last = p.outdated
-			p.link = nil
+			p.conn = nil
 			p.outdated = nil
 		}
 	}
@@ -154,7 +154,7 @@ func (w *writer) previous(i int) []byte {
 }
 
 // transmit seals an entry and sends it. Its body no longer changes, since it cannot be withdrawn.
-func (w *writer) transmit(link *exchange.Link, t *transmission) error {
+func (w *writer) transmit(conn *exchange.Conn, t *transmission) error {
 	l, p := w.log, t.entry
 	if t.outdated != nil && l.parts.RetryQueued.Covers(refusal(t.outdated.reply)) {
 		return refusal(t.outdated.reply) // the entry has to be postponed first
@@ -163,14 +163,14 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	if head.number == 1 && l.foundEmpty.Load() {
 		l.checked.Store(false) // others may have written since
 	}
-	view, err := l.sealingView(link.Context, link, t.seen, t.outdated)
+	view, err := l.sealingView(conn.Context, conn, t.seen, t.outdated)
 	if err == nil {
-		err = l.checkAccess(link.Context, link)
+		err = l.checkAccess(conn.Context, conn)
 	}
 	if err != nil {
 		return err
 	}
-	if !w.begin(link, p, view.Current.Epoch) {
+	if !w.begin(conn, p, view.Current.Epoch) {
 		return nil
 	}
 	// A demotion starts an epoch, so begin has waited for the replies to earlier entries, which the relay may have stored.
@@ -192,8 +192,8 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 			f.Flags |= logs.FlagFollows
 		}
 		sealInto(f, l.parts.Identity, view, logs.Header{Log: l.id}, body, after)
-	case !slices.Contains(link.Features, logs.DeleteFeature):
-		return link.Explain(logs.DeleteFeature, errCannotDelete)
+	case !slices.Contains(conn.Features, logs.DeleteFeature):
+		return conn.Explain(logs.DeleteFeature, errCannotDelete)
 	default:
 		f = l.sealDeletion(view, target, f, body[:entryHeadSize], after)
 	}
@@ -201,7 +201,7 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 	w.mu.Lock()
 	p.inDoubt++
 	w.mu.Unlock()
-	err = link.Send(link.Context, f, func(r *logs.Reply) { w.answer(link, p, r) })
+	err = conn.Send(conn.Context, f, func(r *logs.Reply) { w.answer(conn, p, r) })
 	if errors.Is(err, client.ErrTooLarge) || errors.Is(err, ErrUnsupported) { // nothing was written
 		w.update(func() { p.inDoubt-- })
 	}
@@ -209,12 +209,12 @@ func (w *writer) transmit(link *exchange.Link, t *transmission) error {
 }
 
 // begin reports whether an entry may be sent under an epoch now. If not, next returns it again later.
-func (w *writer) begin(link *exchange.Link, p *pending, epoch uint32) bool {
+func (w *writer) begin(conn *exchange.Conn, p *pending, epoch uint32) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if epoch != w.epoch && slices.Index(w.queue, p) > 0 {
-		w.held = link
-		p.link = nil
+		w.held = conn
+		p.conn = nil
 		return false
 	}
 	w.epoch = epoch
@@ -223,7 +223,7 @@ func (w *writer) begin(link *exchange.Link, p *pending, epoch uint32) bool {
 }
 
 // answer takes the relay's reply to an entry.
-func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
+func (w *writer) answer(conn *exchange.Conn, p *pending, r *logs.Reply) {
 	w.update(func() {
 		i := slices.Index(w.queue, p)
 		if i < 0 {
@@ -237,9 +237,9 @@ func (w *writer) answer(link *exchange.Link, p *pending, r *logs.Reply) {
 			refused = &outdated{epoch: w.epoch, reply: r}
 		}
 		if refused != nil {
-			if link.Context.Err() == nil { // otherwise the next link sends it anyway
+			if conn.Context.Err() == nil { // otherwise the next connection sends it anyway
 				p.outdated = refused
-				w.held = link
+				w.held = conn
 			}
 			return
 		}

@@ -51,7 +51,7 @@ type writer struct {
 
 	// All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
 	epoch uint32
-	held  *exchange.Link // on which nothing is sent until all of those have been answered
+	held  *exchange.Conn // on which nothing is sent until all of those have been answered
 
 	outage retry.Outage // while it lasts, only the first entry is sent
 }
@@ -64,8 +64,8 @@ type pending struct {
 	inherited bool           // from an earlier client
 	sent      bool           // a relay may have it
 	inDoubt   int            // its transmissions without a definite answer
-	link      *exchange.Link // on which it is being sent, or was last
-	outdated  *outdated      // the refusal on that link, if it is to be sealed again
+	conn      *exchange.Conn // on which it is being sent, or was last
+	outdated  *outdated      // the refusal on that connection, if it is to be sealed again
 
 	awaited     bool // its caller waits for the result
 	lastAttempt bool // it has waited through a whole outage, or a later entry has been stored
@@ -252,7 +252,7 @@ func (w *writer) record(p *pending) bool {
 // whether the items were removed, also from the Store.
 func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 	w.update(func() {
-		unsent = p.recorded && !p.sent && p.link == nil && slices.Contains(w.queue, p)
+		unsent = p.recorded && !p.sent && p.conn == nil && slices.Contains(w.queue, p)
 		if unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
 			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
@@ -285,7 +285,7 @@ func (w *writer) reject(p *pending, err error) {
 			if p.mayBeStored() {
 				p.err = withUnknownOutcome(err)
 			}
-			p.link = nil
+			p.conn = nil
 			p.sent = false
 		} else {
 			w.settle(p, nil, err)

@@ -24,8 +24,8 @@ const withdrawTimeout = 2 * time.Second
 func (c Code) Pass() string { return passwire.DeviceToken(c.number) }
 
 func canRegisterPass(c *client.Client) bool {
-	link := extension.PartsOf(c).Links.Current()
-	return link != nil && slices.Contains(link.Features, passwire.DeviceFeature)
+	conn := extension.PartsOf(c).Connections.Current()
+	return conn != nil && slices.Contains(conn.Features, passwire.DeviceFeature)
 }
 
 func newPassNumber() uint32 {

@@ -24,7 +24,7 @@ const (
 type attempt struct {
 	*finder
 	route   routing.Route
-	link    *endpoint.Link
+	conn    *endpoint.Conn
 	control *channel.Channel // nil until the dialer has opened it
 	theirs  *message         // the peer's offer; the listener starts with it
 
@@ -90,12 +90,12 @@ func (a *attempt) admit(ctx context.Context) (s *slot, err error) {
 	listens := a.theirs != nil
 	pause, _ := a.limits.pause(a.route.Peer(), listenerBackoff, freeFailures)
 	switch {
-	case a.link.Proxied:
+	case a.conn.Proxied:
 		err = errProxied
 	case listens && pause > 0:
 		err = errLimit
 	default:
-		s, err = a.limits.acquire(ctx, a.link.Context, a.route.Peer(), !listens)
+		s, err = a.limits.acquire(ctx, a.conn.Context, a.route.Peer(), !listens)
 	}
 	if err != nil && listens {
 		_ = sendMessage(ctx, a.control, message{kind: kindBusy})
@@ -115,7 +115,7 @@ func (a *attempt) connect(ctx context.Context, open func(context.Context) error)
 		negotiate = a.lead
 	}
 	defer a.control.Abort()
-	s, err := openSite(negotiating, a.network, a.link, open != nil)
+	s, err := openSite(negotiating, a.network, a.conn, open != nil)
 	if err != nil {
 		return nil, err
 	}

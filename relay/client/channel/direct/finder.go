@@ -72,7 +72,7 @@ func (f *finder) Dial(r routing.Route) {
 		if r.Ping() != nil {
 			return
 		}
-		link, err := f.endpoints.Link(ctx)
+		conn, err := f.endpoints.Await(ctx)
 		if err != nil {
 			return
 		}
@@ -81,7 +81,7 @@ func (f *finder) Dial(r routing.Route) {
 			pause, wake = asking.Next(), busy
 			continue
 		}
-		a := &attempt{finder: f, route: r, link: link}
+		a := &attempt{finder: f, route: r, conn: conn}
 		err = a.run(func(ctx context.Context) (err error) {
 			_, theirs := r.Endpoints()
 			a.control, err = f.control.Dial(ctx, r.Peer(), service(theirs))
@@ -94,7 +94,7 @@ func (f *finder) Dial(r routing.Route) {
 		if err == ErrDeclined {
 			return
 		}
-		if pause, wake = dialerBackoff.Min, link.Context.Done(); err == errProxied {
+		if pause, wake = dialerBackoff.Min, conn.Context.Done(); err == errProxied {
 			pause = math.MaxInt64
 		}
 	}
@@ -103,13 +103,13 @@ func (f *finder) Dial(r routing.Route) {
 func (f *finder) Listen(endpoint [16]byte, ready chan<- struct{}) {
 	l, err := f.control.Listen(f.mux.Life, service(endpoint), f.admits)
 	for close(ready); err != nil; l, err = f.control.Listen(f.mux.Life, service(endpoint), f.admits) {
-		link, ended := f.endpoints.Link(f.mux.Life)
+		conn, ended := f.endpoints.Await(f.mux.Life)
 		if ended != nil {
 			return
 		}
 		f.logger.Warn("direct: cannot listen for attempts, so channels stay on the relay until the next login", "err", err)
 		select {
-		case <-link.Context.Done():
+		case <-conn.Context.Done():
 		case <-f.mux.Life.Done():
 		}
 	}
@@ -131,13 +131,13 @@ func (f *finder) admits(key crypto.PublicKey) bool {
 	if !f.allow(key) {
 		return false
 	}
-	link, err := f.endpoints.Link(f.mux.Life)
-	if err == nil && link.Proxied {
+	conn, err := f.endpoints.Await(f.mux.Life)
+	if err == nil && conn.Proxied {
 		for _, r := range f.mux.Accepted(key) {
 			f.fail(r, errProxied)
 		}
 	}
-	return err == nil && !link.Proxied
+	return err == nil && !conn.Proxied
 }
 
 // answer runs the listener's side of an attempt, and then its path.
@@ -154,12 +154,12 @@ func (f *finder) answer(control *channel.Channel) {
 		_, endpoint := r.Endpoints()
 		return endpoint == theirs.endpoint
 	})
-	link, err := f.endpoints.Link(ctx)
+	conn, err := f.endpoints.Await(ctx)
 	if i < 0 || err != nil {
 		_ = sendMessage(ctx, control, message{kind: kindBusy})
 		return
 	}
-	a := &attempt{finder: f, route: routes[i], link: link, control: control, theirs: &theirs}
+	a := &attempt{finder: f, route: routes[i], conn: conn, control: control, theirs: &theirs}
 	_ = a.run(nil) // it has been reported
 }
 

@@ -50,7 +50,7 @@ func (p *puppet) dial(t *testing.T, r *rig) (*channel.Channel, error) {
 
 // connect negotiates with an offer that edit has changed.
 func (p *puppet) connect(t *testing.T, r *rig, edit func(ours, theirs *message)) (*carrier, error) {
-	s, err := openSite(t.Context(), r.alice.host, new(endpoint.Link), true)
+	s, err := openSite(t.Context(), r.alice.host, new(endpoint.Conn), true)
 	require.NoError(t, err)
 	defer s.close()
 	ours := message{kind: kindOffer, hash: s.hash(), candidates: s.candidates}

@@ -40,7 +40,7 @@ type site struct {
 	mapping net.Conn       // to the server; it keeps the router's mapping in place
 }
 
-func openSite(ctx context.Context, n network, relay *endpoint.Link, dials bool) (*site, error) {
+func openSite(ctx context.Context, n network, relay *endpoint.Conn, dials bool) (*site, error) {
 	s := &site{server: relay.STUN}
 	var err error
 	if s.credentials, err = newCredentials(dials); err != nil {

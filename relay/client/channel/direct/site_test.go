@@ -51,7 +51,7 @@ func TestCandidatesAndExplanations(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				r.lan.serveSTUN(t, c.server, c.seen)
-				link := &endpoint.Link{Dialed: netconn.Dialed{Host: "relay.example"}, STUN: netip.MustParseAddrPort(c.relay)}
+				link := &endpoint.Conn{Dialed: netconn.Dialed{Host: "relay.example"}, STUN: netip.MustParseAddrPort(c.relay)}
 				s, err := openSite(t.Context(), r.alice.host, link, true)
 				require.NoError(t, err)
 				defer s.close()

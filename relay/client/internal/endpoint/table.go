@@ -28,8 +28,8 @@ var (
 // must not block. It may overwrite payload, of which f is the decoded form, but not retain it.
 type Receiver func(sender crypto.PublicKey, f frame.Channel, payload []byte)
 
-// A Link is one connection to a relay.
-type Link struct {
+// A Conn is one connection to a relay.
+type Conn struct {
 	netconn.Dialed // zero unless the transport is ws or tcp
 
 	Context    context.Context // done when the connection ends
@@ -60,8 +60,8 @@ type Table struct {
 
 	mu        sync.Mutex
 	receivers map[[16]byte]Receiver
-	link      *Link         // the latest connection on which the endpoints were bound, or nil
-	changed   chan struct{} // closed and replaced when link is set
+	conn      *Conn         // the latest connection on which the endpoints were bound, or nil
+	changed   chan struct{} // closed and replaced when conn is set
 }
 
 // NewTable returns an empty Table without a connection.
@@ -126,38 +126,38 @@ func (t *Table) InUse() bool {
 
 // Check waits for a connection, and returns ErrUnsupported if its relay cannot carry channels.
 func (t *Table) Check(ctx context.Context) error {
-	link, err := t.Link(ctx)
-	if err == nil && !link.Supported {
+	conn, err := t.Await(ctx)
+	if err == nil && !conn.Supported {
 		return ErrUnsupported
 	}
 	return err
 }
 
-// Connected reports whether Link would return at once.
+// Connected reports whether Await would return at once.
 func (t *Table) Connected() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.link != nil && t.link.Context.Err() == nil
+	return t.conn != nil && t.conn.Context.Err() == nil
 }
 
-// Probe calls Link.Probe of the latest connection, if there is one.
+// Probe calls Conn.Probe of the latest connection, if there is one.
 func (t *Table) Probe() {
 	t.mu.Lock()
-	link := t.link
+	conn := t.conn
 	t.mu.Unlock()
-	if link != nil {
-		link.Probe()
+	if conn != nil {
+		conn.Probe()
 	}
 }
 
-// Link waits for a connection on which the endpoints have been bound.
-func (t *Table) Link(ctx context.Context) (*Link, error) {
+// Await waits for a connection on which the endpoints have been bound.
+func (t *Table) Await(ctx context.Context) (*Conn, error) {
 	for ctx.Err() == nil {
 		t.mu.Lock()
-		link, changed := t.link, t.changed
+		conn, changed := t.conn, t.changed
 		t.mu.Unlock()
-		if link != nil && link.Context.Err() == nil {
-			return link, nil
+		if conn != nil && conn.Context.Err() == nil {
+			return conn, nil
 		}
 		select {
 		case <-changed:
@@ -168,15 +168,15 @@ func (t *Table) Link(ctx context.Context) (*Link, error) {
 }
 
 // Connect binds all endpoints on a new connection, and makes it available when the relay has answered.
-func (t *Table) Connect(link *Link) {
+func (t *Table) Connect(conn *Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	remaining := len(t.receivers)
-	if remaining > 0 && !link.Supported {
+	if remaining > 0 && !conn.Supported {
 		t.logger.Warn("client: this relay does not support channels, so listeners cannot be reached and open channels will fail")
 	}
-	if remaining == 0 || !link.Supported {
-		t.setLink(link)
+	if remaining == 0 || !conn.Supported {
+		t.setConn(conn)
 		return
 	}
 	for endpoint := range t.receivers {
@@ -187,15 +187,15 @@ func (t *Table) Connect(link *Link) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if remaining--; remaining == 0 {
-				t.setLink(link)
+				t.setConn(conn)
 			}
 		})
 	}
 }
 
-func (t *Table) setLink(link *Link) {
+func (t *Table) setConn(conn *Conn) {
 	close(t.changed)
-	t.link, t.changed = link, make(chan struct{})
+	t.conn, t.changed = conn, make(chan struct{})
 }
 
 // Deliver passes a channel frame to the receiver of its endpoint, if there is one.

@@ -29,7 +29,7 @@ func TestEndpointsThatCannotBeRestoredAreLogged(t *testing.T) {
 		}
 		connect := func(supported bool) (disconnect func()) {
 			ctx, cancel := context.WithCancel(t.Context())
-			table.Connect(&Link{Context: ctx, Supported: supported})
+			table.Connect(&Conn{Context: ctx, Supported: supported})
 			return cancel
 		}
 

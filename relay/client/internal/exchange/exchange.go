@@ -1,5 +1,5 @@
 // Package exchange sends the frames of spec logs.md, and routes the relay's replies to their senders.
-// Nothing here outlives a connection: callers repeat on the next Link what was not answered.
+// Nothing here outlives a connection: callers repeat on the next Conn what was not answered.
 package exchange
 
 import (
@@ -21,7 +21,7 @@ var (
 	// ErrUnsupported means that the relay keeps no rosters and logs.
 	ErrUnsupported = unsupported.New("client: the relay keeps no rosters or logs")
 
-	// ErrDisconnected means that the connection of a Link has ended.
+	// ErrDisconnected means that the connection of a Conn has ended.
 	ErrDisconnected = errors.New("client: the connection to the relay was lost")
 )
 
@@ -29,8 +29,8 @@ var (
 // block, and may keep the reply.
 type Handler func(*logs.Reply)
 
-// A Link is one connection to a relay. It is safe for concurrent use.
-type Link struct {
+// A Conn is one connection to a relay. It is safe for concurrent use.
+type Conn struct {
 	Context    context.Context // done when the connection ends
 	Relay      crypto.PublicKey
 	Supported  bool     // the relay keeps logs
@@ -48,8 +48,8 @@ type Link struct {
 }
 
 // Explain adds the relay's reason for lacking a feature to sentinel, which is a result of unsupported.New.
-func (l *Link) Explain(feature string, sentinel error) error {
-	return unsupported.WithReason(sentinel, l.Unavailable[feature])
+func (c *Conn) Explain(feature string, sentinel error) error {
+	return unsupported.WithReason(sentinel, c.Unavailable[feature])
 }
 
 // A FileReceiver is what package files keeps for a connection. Receive gets the FILE_REPLY frames. It must neither
@@ -57,34 +57,34 @@ func (l *Link) Explain(feature string, sentinel error) error {
 type FileReceiver interface{ Receive(*frame.Brep) }
 
 // Files returns the connection's FileReceiver, which the first call creates.
-func (l *Link) Files(create func() FileReceiver) FileReceiver {
-	if l.files.Load() == nil {
-		l.files.CompareAndSwap(nil, create())
+func (c *Conn) Files(create func() FileReceiver) FileReceiver {
+	if c.files.Load() == nil {
+		c.files.CompareAndSwap(nil, create())
 	}
-	return l.files.Load().(FileReceiver)
+	return c.files.Load().(FileReceiver)
 }
 
 // DeliverFile passes on a FILE_REPLY frame.
-func (l *Link) DeliverFile(f *frame.Brep) {
-	if r, ok := l.files.Load().(FileReceiver); ok {
+func (c *Conn) DeliverFile(f *frame.Brep) {
+	if r, ok := c.files.Load().(FileReceiver); ok {
 		r.Receive(f)
 	}
 }
 
 // Send sends a frame that has a random ID. Until the last reply or a call of Forget, h gets the
 // replies; it may be nil. The error is ErrUnsupported, ErrDisconnected, request.ErrTooLarge or ctx.Err().
-func (l *Link) Send(ctx context.Context, f *frame.Brep, h Handler) error {
+func (c *Conn) Send(ctx context.Context, f *frame.Brep, h Handler) error {
 	switch {
-	case !l.Supported:
-		return l.Explain(logs.Feature, ErrUnsupported)
-	case len(f.Payload) > l.MaxPayload:
-		return fmt.Errorf("%w: it has %d bytes, and the relay accepts %d", request.ErrTooLarge, len(f.Payload), l.MaxPayload)
+	case !c.Supported:
+		return c.Explain(logs.Feature, ErrUnsupported)
+	case len(f.Payload) > c.MaxPayload:
+		return fmt.Errorf("%w: it has %d bytes, and the relay accepts %d", request.ErrTooLarge, len(f.Payload), c.MaxPayload)
 	}
 	if h != nil {
-		l.handlers.Store(f.ID, h)
+		c.handlers.Store(f.ID, h)
 	}
-	if err := l.Write(ctx, f); err != nil {
-		l.Forget(f.ID)
+	if err := c.Write(ctx, f); err != nil {
+		c.Forget(f.ID)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -94,14 +94,14 @@ func (l *Link) Send(ctx context.Context, f *frame.Brep, h Handler) error {
 }
 
 // Forget drops further replies to a frame.
-func (l *Link) Forget(id [16]byte) { l.handlers.Delete(id) }
+func (c *Conn) Forget(id [16]byte) { c.handlers.Delete(id) }
 
 // Call sends a frame and waits for its first reply, which may be a refusal. It fails as Send does.
-func (l *Link) Call(ctx context.Context, f *frame.Brep) (*logs.Reply, error) {
+func (c *Conn) Call(ctx context.Context, f *frame.Brep) (*logs.Reply, error) {
 	replied := make(chan *logs.Reply, 1)
-	defer l.Forget(f.ID)
-	err := l.Send(ctx, f, func(r *logs.Reply) {
-		l.Forget(f.ID)
+	defer c.Forget(f.ID)
+	err := c.Send(ctx, f, func(r *logs.Reply) {
+		c.Forget(f.ID)
 		replied <- r
 	})
 	if err != nil {
@@ -110,7 +110,7 @@ func (l *Link) Call(ctx context.Context, f *frame.Brep) (*logs.Reply, error) {
 	select {
 	case r := <-replied:
 		return r, nil
-	case <-l.Context.Done():
+	case <-c.Context.Done():
 		return nil, ErrDisconnected
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -118,8 +118,8 @@ func (l *Link) Call(ctx context.Context, f *frame.Brep) (*logs.Reply, error) {
 }
 
 // Deliver passes on a LOG_REPLY frame, which it does not retain. A malformed one counts as a refusal.
-func (l *Link) Deliver(f *frame.Brep) {
-	h, ok := l.handlers.Load(f.ID)
+func (c *Conn) Deliver(f *frame.Brep) {
+	h, ok := c.handlers.Load(f.ID)
 	if !ok {
 		return
 	}
@@ -128,26 +128,26 @@ func (l *Link) Deliver(f *frame.Brep) {
 		r = logs.Reply{Flags: logs.Last, Code: frame.CodeMalformed, Reason: "the relay's reply is malformed"}
 	}
 	if r.Flags&logs.Last != 0 {
-		l.Forget(f.ID)
+		c.Forget(f.ID)
 	}
 	h.(Handler)(&r)
 }
 
-// A Table holds a client's current Link. It is safe for concurrent use.
+// A Table holds a client's current Conn. It is safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex
-	link    *Link         // the latest, which may have ended
+	conn    *Conn         // the latest, which may have ended
 	err     error         // why the client has ended
-	changed chan struct{} // closed and replaced when link or err is set
+	changed chan struct{} // closed and replaced when conn or err is set
 }
 
 // NewTable returns a Table without a connection.
 func NewTable() *Table { return &Table{changed: make(chan struct{})} }
 
-// Connect makes link the current connection.
-func (t *Table) Connect(link *Link) { t.update(func() { t.link = link }) }
+// Connect makes conn the current connection.
+func (t *Table) Connect(conn *Conn) { t.update(func() { t.conn = conn }) }
 
-// Close makes Link return err from now on.
+// Close makes Await return err from now on.
 func (t *Table) Close(err error) { t.update(func() { t.err = err }) }
 
 func (t *Table) update(f func()) {
@@ -159,26 +159,26 @@ func (t *Table) update(f func()) {
 }
 
 // Current returns the connection, or nil if there is none.
-func (t *Table) Current() *Link {
+func (t *Table) Current() *Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.link == nil || t.link.Context.Err() != nil {
+	if t.conn == nil || t.conn.Context.Err() != nil {
 		return nil
 	}
-	return t.link
+	return t.conn
 }
 
-// Link waits for a connection. The error is that of Close, or ctx.Err().
-func (t *Table) Link(ctx context.Context) (*Link, error) {
+// Await waits for a connection. The error is that of Close, or ctx.Err().
+func (t *Table) Await(ctx context.Context) (*Conn, error) {
 	for ctx.Err() == nil {
 		t.mu.Lock()
-		link, err, changed := t.link, t.err, t.changed
+		conn, err, changed := t.conn, t.err, t.changed
 		t.mu.Unlock()
 		switch {
 		case err != nil:
 			return nil, err
-		case link != nil && link.Context.Err() == nil:
-			return link, nil
+		case conn != nil && conn.Context.Err() == nil:
+			return conn, nil
 		}
 		select {
 		case <-changed:
@@ -189,17 +189,17 @@ func (t *Table) Link(ctx context.Context) (*Link, error) {
 }
 
 // Retry calls f with one connection after another, for as long as it returns ErrDisconnected.
-func (t *Table) Retry(ctx context.Context, f func(*Link) error) error {
+func (t *Table) Retry(ctx context.Context, f func(*Conn) error) error {
 	for {
-		link, err := t.Link(ctx)
+		conn, err := t.Await(ctx)
 		if err != nil {
 			return err
 		}
-		if err := f(link); !errors.Is(err, ErrDisconnected) {
+		if err := f(conn); !errors.Is(err, ErrDisconnected) {
 			return err
 		}
 		select {
-		case <-link.Context.Done(): // a write can fail a little earlier
+		case <-conn.Context.Done(): // a write can fail a little earlier
 		case <-ctx.Done():
 		}
 	}

@@ -24,14 +24,14 @@ import (
 
 // Parts holds what a client shares. The fields do not change once the client has been built.
 type Parts struct {
-	Identity  *crypto.Identity
-	Endpoints *endpoint.Table
-	Links     *exchange.Table
-	Rosters   Rosters
-	Appends   *store.Appends // nil without a Store
-	Device    *store.Device  // nil with neither a Store nor Standby
-	Work      *drain.Work
-	Logger    *slog.Logger
+	Identity    *crypto.Identity
+	Endpoints   *endpoint.Table
+	Connections *exchange.Table
+	Rosters     Rosters
+	Appends     *store.Appends // nil without a Store
+	Device      *store.Device  // nil with neither a Store nor Standby
+	Work        *drain.Work
+	Logger      *slog.Logger
 
 	// Retry is the policy for temporary failures of the relay. RetryQueued replaces it for queued log entries.
 	Retry, RetryQueued retry.Policy
@@ -76,20 +76,20 @@ type Rosters interface {
 
 	// Host makes sure that the relay has the group's roster. The owner submits it; a member asks the
 	// owner to, and waits. A client that does not know the group fetches its roster and joins.
-	Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
+	Host(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID) error
 
 	// Compare waits for a connection, and compares rosters with the relay.
 	Compare(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID) error
 
 	// Moved compares rosters with the relay, and returns a *client.MovedError if that has a valid move of the group.
-	Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error
+	Moved(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID) error
 
 	// Stored returns the view that the client has without asking the relay, or nil.
 	Stored(owner crypto.PublicKey, id crypto.GroupID) *View
 
 	// View returns the current view of a hosted group. It first compares rosters with the relay,
-	// unless that has been done on this link and seen is nil or the id of the client's roster.
-	View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*View, error)
+	// unless that has been done on this connection and seen is nil or the id of the client's roster.
+	View(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*View, error)
 }
 
 // A View is a group's members and log keys. It is not modified.

@@ -223,12 +223,12 @@ func (a *Accepted) Settle(ctx context.Context) {
 // whileConnected returns a context that ends with the present connection, or at once if there is none.
 func (a *Accepted) whileConnected(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	link := a.driver.cfg.Connections.Current()
-	if link == nil {
+	conn := a.driver.cfg.Connections.Current()
+	if conn == nil {
 		cancel()
 		return ctx, cancel
 	}
-	stop := context.AfterFunc(link.Context, cancel)
+	stop := context.AfterFunc(conn.Context, cancel)
 	return ctx, func() {
 		stop()
 		cancel()

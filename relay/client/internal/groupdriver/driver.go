@@ -43,7 +43,7 @@ type Driver struct {
 	running  map[logs.Group]*runningGroup
 	ended    map[logs.Group]Name // of former groups, which have a machine only while that has work
 	env      groups.Env
-	link     *exchange.Link // while env.Status is Online
+	conn     *exchange.Conn // while env.Status is Online
 	token    int            // the last one used
 	after    []func()       // to call once the lock is released
 	caughtUp chan struct{}  // see CatchUp; may be nil
@@ -248,7 +248,7 @@ func combine(first, second groups.Output) groups.Output {
 func (d *Driver) show(g *runningGroup) {
 	now := status{err: g.Err(), moved: g.Moved(), holding: g.Holding(), absence: g.Absence(), listedIn: g.listed}
 	if g.InSync() {
-		now.synced = d.link
+		now.synced = d.conn
 	}
 	d.Table.show(g.name(), g.State, now)
 }
@@ -310,15 +310,15 @@ func (d *Driver) later(f func()) { d.after = append(d.after, f) }
 
 // perform starts an effect. The caller holds the lock.
 func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
-	link, n, answer := d.link, g.name(), d.answer(g)
+	conn, n, answer := d.conn, g.name(), d.answer(g)
 	switch e := effect.(type) {
 	case groups.Fetch:
 		if e.Invitation {
 			next := invitation{address: g.address, rank: g.rank}
-			d.invitations.inTurn(func() { d.fetchInvitation(link, g, n, next, e) })
+			d.invitations.inTurn(func() { d.fetchInvitation(conn, g, n, next, e) })
 		} else {
 			d.Tasks.Start(func() {
-				fetched := d.Rosters.Fetch(link, g.address, e)
+				fetched := d.Rosters.Fetch(conn, g.address, e)
 				if r := fetched.Roster; r != nil && !e.Joined {
 					fetched.Recorded = d.Accepted.includes(Name{r.Admins.Owner, r.Admins.Group})
 				}
@@ -326,16 +326,16 @@ func (d *Driver) perform(g *runningGroup, effect groups.Effect) {
 			})
 		}
 	case groups.Sign:
-		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, link, e)) })
+		d.Tasks.Start(func() { answer(d.Rosters.Sign(d.life, conn, e)) })
 	case groups.Submit:
-		d.submit(g, link, e)
+		d.submit(g, conn, e)
 	case groups.Send:
 		ctx := d.cfg.Client.WithHandlers(d.life, &g.handlers)
 		isHosted := g.State.IsHosted()
 		d.Tasks.Start(func() {
 			failures := d.Mail.Send(ctx, n, isHosted, e.Letters)
-			if e.Left != 0 && link != nil {
-				d.Rosters.leave(link, g.address, e.Left)
+			if e.Left != 0 && conn != nil {
+				d.Rosters.leave(conn, g.address, e.Left)
 			}
 			answer(groups.Sent{Failures: failures})
 		})

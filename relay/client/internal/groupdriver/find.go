@@ -45,7 +45,7 @@ func (d *Driver) findOnce(ctx context.Context, n Name, mayBeOffline bool) error 
 	if mayBeOffline && !d.cfg.Requests.Online() {
 		return ctx.Err()
 	}
-	err := d.cfg.Connections.Retry(ctx, func(*exchange.Link) error {
+	err := d.cfg.Connections.Retry(ctx, func(*exchange.Conn) error {
 		connected, cancel := d.Accepted.whileConnected(ctx)
 		defer cancel()
 		d.Accepted.refresh(connected)

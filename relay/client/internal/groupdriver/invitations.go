@@ -154,19 +154,19 @@ func (q *invitationQueue) next() (next invitation, wait time.Duration, ok bool) 
 }
 
 // fetchInvitation answers a Fetch of an invitation within the allowance for those. n is zero if the name is unknown.
-func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, next invitation, f groups.Fetch) {
-	if link.Context.Err() != nil {
+func (d *Driver) fetchInvitation(conn *exchange.Conn, g *runningGroup, n Name, next invitation, f groups.Fetch) {
+	if conn.Context.Err() != nil {
 		d.answer(g)(groups.Fetched{Err: exchange.ErrDisconnected})
 		return
 	}
 	var fetched groups.Fetched
 	var cost int
 	if d.consent.links.HasRequests() && d.consent.links.HasRequest(n) || !d.invitations.postpone(next) {
-		fetched, cost = d.Rosters.fetch(link, g.address, f)
+		fetched, cost = d.Rosters.fetch(conn, g.address, f)
 		d.invitations.charge(cost)
 	}
 	if r := fetched.Roster; r != nil {
-		d.Accepted.refresh(link.Context) // a letter that has waited arrives before the record
+		d.Accepted.refresh(conn.Context) // a letter that has waited arrives before the record
 		fetched.Recorded = d.Accepted.includes(Name{r.Admins.Owner, r.Admins.Group})
 	}
 	_ = d.locked(d.life, func() {
@@ -178,7 +178,7 @@ func (d *Driver) fetchInvitation(link *exchange.Link, g *runningGroup, n Name, n
 // resumeInvitation has a group's invitation fetched after it was postponed.
 func (d *Driver) resumeInvitation(next invitation) {
 	_ = d.locked(d.life, func() {
-		if g := d.running[next.address]; d.link != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
+		if g := d.running[next.address]; d.conn != nil && d.consent.isPossible() && (g == nil || !g.State.IsJoined()) {
 			g = d.group(next.address, Name{})
 			g.rank = next.rank
 			d.step(g, groups.Listed{})

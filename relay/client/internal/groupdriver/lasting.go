@@ -43,16 +43,16 @@ func (l *lastingCards) known(ctx context.Context, keys []crypto.PublicKey) cardS
 }
 
 // find is like known, but also asks the relay for the missing cards, and stores them. After an error, it returns the
-// cards that it has found so far. link may be nil.
-func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []crypto.PublicKey) (cardSet, error) {
+// cards that it has found so far. conn may be nil.
+func (l *lastingCards) find(ctx context.Context, conn *exchange.Conn, keys []crypto.PublicKey) (cardSet, error) {
 	found := l.known(ctx, keys)
-	if link == nil || !link.Supported {
+	if conn == nil || !conn.Supported {
 		return found, nil
 	}
 	missing := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return found[k] != nil })
 	for batch := range slices.Chunk(missing, logs.MaxLastingKeys) {
-		cards, err := l.fetch(link, batch)
-		if err != nil && link.Context.Err() != nil {
+		cards, err := l.fetch(conn, batch)
+		if err != nil && conn.Context.Err() != nil {
 			return found, exchange.ErrDisconnected
 		}
 		if err != nil {
@@ -69,8 +69,8 @@ func (l *lastingCards) find(ctx context.Context, link *exchange.Link, keys []cry
 }
 
 // fetch returns the valid cards that the relay has of some keys.
-func (l *lastingCards) fetch(link *exchange.Link, keys []crypto.PublicKey) ([]*crypto.LastingCard, error) {
-	answer, err := l.cfg.Requests.Do(link.Context, logs.GetLastingRequest(keys))
+func (l *lastingCards) fetch(conn *exchange.Conn, keys []crypto.PublicKey) ([]*crypto.LastingCard, error) {
+	answer, err := l.cfg.Requests.Do(conn.Context, logs.GetLastingRequest(keys))
 	if l.cfg.IsRefused(err, frame.CodeUnknownVerb) { // the relay keeps no lasting cards
 		return nil, nil
 	}

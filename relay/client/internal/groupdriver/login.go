@@ -36,7 +36,7 @@ func (d *Driver) Login() Login { return Login{d} }
 func (l Login) Connecting() {
 	d := l.driver
 	d.update(func() bool {
-		d.env, d.link = groups.Env{Login: d.env.Login + 1, Status: groups.Connecting}, nil
+		d.env, d.conn = groups.Env{Login: d.env.Login + 1, Status: groups.Connecting}, nil
 		return true
 	})
 }
@@ -65,18 +65,18 @@ func (l Login) publishCard(session context.Context, relay crypto.PublicKey, fail
 }
 
 // Connected is called when the relay has said what it can do. relayTime is in milliseconds, or zero.
-func (l Login) Connected(link *exchange.Link, relayTime int64) {
+func (l Login) Connected(conn *exchange.Conn, relayTime int64) {
 	d := l.driver
-	lists := link.Supported && !d.cfg.Secondary
+	lists := conn.Supported && !d.cfg.Secondary
 	d.Clock.set(relayTime)
 	d.update(func() bool {
-		if link.Context.Err() != nil {
+		if conn.Context.Err() != nil {
 			return false
 		}
-		d.link = link
+		d.conn = conn
 		d.env = groups.Env{
-			Login: d.env.Login, Status: groups.Online, Relay: link.Relay,
-			Logs: link.Supported, Listing: lists, WhyNoLogs: link.Unavailable[logs.Feature],
+			Login: d.env.Login, Status: groups.Online, Relay: conn.Relay,
+			Logs: conn.Supported, Listing: lists, WhyNoLogs: conn.Unavailable[logs.Feature],
 		}
 		return true
 	})
@@ -85,17 +85,17 @@ func (l Login) Connected(link *exchange.Link, relayTime int64) {
 	}
 	if lists {
 		d.Tasks.Start(func() {
-			err := l.list(link)
-			if link.Context.Err() == nil {
+			err := l.list(conn)
+			if conn.Context.Err() == nil {
 				d.Report(err)
 			}
 			d.listAgainAfter(err)
-			d.resealer.start(link)
+			d.resealer.start(conn)
 			d.update(func() bool {
-				d.env.Listing = d.env.Listing && d.link != link
-				return d.link == link
+				d.env.Listing = d.env.Listing && d.conn != conn
+				return d.conn == conn
 			})
-			l.repeatList(link)
+			l.repeatList(conn)
 		})
 	}
 }
@@ -121,23 +121,23 @@ func (l Login) Promoted() {
 }
 
 // repeatList serves Driver.listAgainSoon and Promoted until the connection ends.
-func (l Login) repeatList(link *exchange.Link) {
+func (l Login) repeatList(conn *exchange.Conn) {
 	for repeats := 0; ; repeats++ {
 		listed := time.Now()
 		select {
 		case <-l.driver.promoted:
 			repeats = 0
-			l.driver.listAgainAfter(l.list(link))
+			l.driver.listAgainAfter(l.list(conn))
 			continue
 		case <-l.driver.listAgain:
-		case <-link.Context.Done():
+		case <-conn.Context.Done():
 			return
 		}
 		if Backoff.IsStable(listed) {
 			repeats = 0
 		}
-		if repeats < maxListRepeats && retry.Sleep(link.Context, Backoff.Delay(repeats)) {
-			l.driver.listAgainAfter(l.list(link))
+		if repeats < maxListRepeats && retry.Sleep(conn.Context, Backoff.Delay(repeats)) {
+			l.driver.listAgainAfter(l.list(conn))
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (l Login) repeatList(link *exchange.Link) {
 func (l Login) Disconnected() {
 	d := l.driver
 	d.update(func() bool {
-		d.env, d.link = groups.Env{Login: d.env.Login}, nil
+		d.env, d.conn = groups.Env{Login: d.env.Login}, nil
 		return true
 	})
 }
@@ -186,12 +186,12 @@ func (l Login) noticeAdmission(notice logs.Notice) {
 }
 
 // list passes the rows of the relay's list to their groups. Invitations come last, in the order of their ranks.
-func (l Login) list(link *exchange.Link) error {
+func (l Login) list(conn *exchange.Conn) error {
 	var invitations []logs.GroupRow
 	var ended []Name
 	after := ""
 	for page := range maxListPages {
-		answer, err := l.driver.cfg.Requests.Do(link.Context, logs.GroupsRequest(after))
+		answer, err := l.driver.cfg.Requests.Do(conn.Context, logs.GroupsRequest(after))
 		var rows []logs.GroupRow
 		if err == nil {
 			rows, after, err = logs.DecodeGroups(answer.Payload)
@@ -200,13 +200,13 @@ func (l Login) list(link *exchange.Link) error {
 			return fmt.Errorf("listing the Client's groups: %w", err)
 		}
 		if page == 0 && (len(rows) > 0 || !l.driver.Table.isEmpty()) {
-			l.driver.Accepted.refresh(link.Context)
+			l.driver.Accepted.refresh(conn.Context)
 		}
 		for _, row := range rows {
 			if n := (Name{row.Owner, row.ID}); l.hasEndedOwn(n) {
 				ended = append(ended, n)
 			} else if row.Used || row.Left {
-				l.pass(link, row)
+				l.pass(conn, row)
 			} else {
 				invitations = append(invitations, row)
 			}
@@ -219,10 +219,10 @@ func (l Login) list(link *exchange.Link) error {
 	rand.Shuffle(len(invitations), func(i, j int) { invitations[i], invitations[j] = invitations[j], invitations[i] })
 	slices.SortStableFunc(invitations, func(a, b logs.GroupRow) int { return cmp.Compare(a.Rank, b.Rank) })
 	for _, row := range invitations {
-		l.pass(link, row)
+		l.pass(conn, row)
 	}
 	if len(ended) > 0 {
-		l.driver.Tasks.Start(func() { l.repeatEnds(link, ended) })
+		l.driver.Tasks.Start(func() { l.repeatEnds(conn, ended) })
 	}
 	return nil
 }
@@ -234,18 +234,18 @@ func (l Login) hasEndedOwn(n Name) bool {
 }
 
 // repeatEnds tells the relay of ended groups that it still lists.
-func (l Login) repeatEnds(link *exchange.Link, names []Name) {
+func (l Login) repeatEnds(conn *exchange.Conn, names []Name) {
 	for _, n := range names {
-		l.driver.Rosters.leave(link, n.Address(), math.MaxUint32)
+		l.driver.Rosters.leave(conn, n.Address(), math.MaxUint32)
 	}
 }
 
 // pass passes a row to its group, unless it is an invitation that cannot be accepted.
-func (l Login) pass(link *exchange.Link, row logs.GroupRow) {
+func (l Login) pass(conn *exchange.Conn, row logs.GroupRow) {
 	d, n := l.driver, Name{row.Owner, row.ID}
-	_ = d.locked(link.Context, func() {
+	_ = d.locked(conn.Context, func() {
 		isKnown := d.Table.Get(n).State != nil || n.Owner == d.Table.Self || d.Accepted.includes(n)
-		if d.link == link && !d.Accepted.isIgnored(n) && (isKnown || d.consent.isPossible()) {
+		if d.conn == conn && !d.Accepted.isIgnored(n) && (isKnown || d.consent.isPossible()) {
 			row.Used = row.Used || !row.Left && d.Accepted.includes(n) && !d.Table.Get(n).IsJoined() // so it is no invitation
 			g := d.group(n.Address(), n)
 			g.rank = row.Rank

@@ -33,9 +33,9 @@ type logAccess struct {
 // Logs returns what logs need of the groups.
 func (d *Driver) Logs() extension.Rosters { return &logAccess{driver: d} }
 
-// A seenRoster is the ID of a roster that the relay has named on a link.
+// A seenRoster is the ID of a roster that the relay has named on a connection.
 type seenRoster struct {
-	link *exchange.Link
+	conn *exchange.Conn
 	id   [16]byte
 }
 
@@ -50,7 +50,7 @@ func (l *logAccess) Ended(owner crypto.PublicKey, id crypto.GroupID) <-chan stru
 	return nil
 }
 
-func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
+func (l *logAccess) Host(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID) error {
 	n, table := Name{owner, id}, l.driver.Table
 	defer l.driver.consent.grant(n)()
 	var patience <-chan time.Time
@@ -59,7 +59,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 	}
 	for asked, askedAsMember := false, false; ; {
 		v, changed := table.Watch(n)
-		_, err := l.View(ctx, link, owner, id, nil)
+		_, err := l.View(ctx, conn, owner, id, nil)
 		switch {
 		case err != nil && err == ctx.Err() && v.Err == groups.ErrKeyLost:
 			err = v.Err
@@ -72,7 +72,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 				return failed
 			}
 			l.driver.Report(failed) // to tell some members
-			_, err = l.View(ctx, link, owner, id, nil)
+			_, err = l.View(ctx, conn, owner, id, nil)
 			return err
 		case !asked || !askedAsMember && v.State != nil:
 			asked, askedAsMember = true, v.State != nil
@@ -89,7 +89,7 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 			if table.Get(n).State == nil {
 				return err
 			}
-		case <-link.Context.Done():
+		case <-conn.Context.Done():
 			return exchange.ErrDisconnected
 		case <-ctx.Done():
 			switch {
@@ -104,24 +104,24 @@ func (l *logAccess) Host(ctx context.Context, link *exchange.Link, owner crypto.
 	}
 }
 
-func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
+func (l *logAccess) View(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID, seen *[16]byte) (*extension.View, error) {
 	n := Name{owner, id}
 	v := l.driver.Table.Get(n)
 	began := time.Now()
-	if v.synced != link {
-		done := l.shareSync(ctx, link, n)
+	if v.synced != conn {
+		done := l.shareSync(ctx, conn, n)
 		defer done()
 		v = l.driver.Table.Get(n)
 	}
-	isCurrent := v.synced == link && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(link, *seen))
+	isCurrent := v.synced == conn && v.IsHosted() && (seen == nil || *seen == v.Roster.ID || l.hasCompared(conn, *seen))
 	for !isCurrent || !v.IsHosted() || v.LacksLogKeys && v.HasKey() { // a letter may overtake the comparison
-		if err := l.compare(ctx, link, n, began); err != nil {
+		if err := l.compare(ctx, conn, n, began); err != nil {
 			return nil, err
-		} else if link.Context.Err() != nil {
+		} else if conn.Context.Err() != nil {
 			return nil, exchange.ErrDisconnected
 		}
 		if v, isCurrent = l.driver.Table.Get(n), true; seen != nil {
-			l.noteCompared(link, *seen)
+			l.noteCompared(conn, *seen)
 		}
 	}
 	if !v.HasKey() || v.Err == groups.ErrRemoved {
@@ -132,7 +132,7 @@ func (l *logAccess) View(ctx context.Context, link *exchange.Link, owner crypto.
 
 // shareSync lets logs that are opened together share the first comparison on a connection. Each call of Compare needs a fetch
 // that begins after it, so they would take a further round trip. The first caller returns at once, and the others when it is done.
-func (l *logAccess) shareSync(ctx context.Context, link *exchange.Link, n Name) (done func()) {
+func (l *logAccess) shareSync(ctx context.Context, conn *exchange.Conn, n Name) (done func()) {
 	ended := make(chan struct{})
 	first, isTaken := l.syncing.LoadOrStore(n, ended)
 	if !isTaken {
@@ -143,25 +143,25 @@ func (l *logAccess) shareSync(ctx context.Context, link *exchange.Link, n Name) 
 	}
 	select {
 	case <-first.(chan struct{}):
-	case <-link.Context.Done():
+	case <-conn.Context.Done():
 	case <-ctx.Done():
 	}
 	return func() {}
 }
 
 func (l *logAccess) Compare(ctx context.Context, owner crypto.PublicKey, id crypto.GroupID) error {
-	return l.driver.cfg.Connections.Retry(ctx, func(link *exchange.Link) error {
-		return l.compare(ctx, link, Name{owner, id}, time.Now())
+	return l.driver.cfg.Connections.Retry(ctx, func(conn *exchange.Conn) error {
+		return l.compare(ctx, conn, Name{owner, id}, time.Now())
 	})
 }
 
-func (l *logAccess) Moved(ctx context.Context, link *exchange.Link, owner crypto.PublicKey, id crypto.GroupID) error {
+func (l *logAccess) Moved(ctx context.Context, conn *exchange.Conn, owner crypto.PublicKey, id crypto.GroupID) error {
 	n := Name{owner, id}
-	if err := l.compare(ctx, link, n, time.Now()); err != nil {
+	if err := l.compare(ctx, conn, n, time.Now()); err != nil {
 		return err
 	}
 	moved := l.driver.Table.Get(n).Moved
-	if moved == nil && link.Context.Err() != nil {
+	if moved == nil && conn.Context.Err() != nil {
 		return exchange.ErrDisconnected
 	}
 	return moved
@@ -180,7 +180,7 @@ func (v *View) forLogs() *extension.View {
 
 // compare compares the rosters. A member without the key block cannot tell a removal from a relay that has lost
 // the roster, so it waits for the signal or the repair, until repairWait after began.
-func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name, began time.Time) error {
+func (l *logAccess) compare(ctx context.Context, conn *exchange.Conn, n Name, began time.Time) error {
 	for {
 		err := l.driver.Call(ctx, n, groups.Call{Op: groups.Compare})
 		if err != groups.ErrNotHosted || !l.driver.Table.Get(n).IsHosted() || time.Since(began) >= repairWait {
@@ -188,7 +188,7 @@ func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name, be
 		}
 		select {
 		case <-time.After(repairPause):
-		case <-link.Context.Done():
+		case <-conn.Context.Done():
 			return exchange.ErrDisconnected
 		case <-ctx.Done():
 			return ctx.Err()
@@ -196,17 +196,17 @@ func (l *logAccess) compare(ctx context.Context, link *exchange.Link, n Name, be
 	}
 }
 
-func (l *logAccess) hasCompared(link *exchange.Link, id [16]byte) bool {
+func (l *logAccess) hasCompared(conn *exchange.Conn, id [16]byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Contains(l.compared, seenRoster{link, id})
+	return slices.Contains(l.compared, seenRoster{conn, id})
 }
 
 // noteCompared records a comparison. A zero ID is not recorded, because the relay can lose a roster again.
-func (l *logAccess) noteCompared(link *exchange.Link, id [16]byte) {
+func (l *logAccess) noteCompared(conn *exchange.Conn, id [16]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if id != [16]byte{} {
-		l.compared = append(l.compared[max(0, len(l.compared)+1-maxCompared):], seenRoster{link, id})
+		l.compared = append(l.compared[max(0, len(l.compared)+1-maxCompared):], seenRoster{conn, id})
 	}
 }

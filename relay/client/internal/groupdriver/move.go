@@ -19,16 +19,16 @@ var errSuperseded = errors.New("client: the move is outdated, because the owner 
 	"at the former relay; connect there to get that, and move the group again")
 
 // fetchMove returns the relay's move of a group, or nil if that has just been lifted.
-func (s *RosterService) fetchMove(link *exchange.Link, address logs.Group) (*groups.Forward, error) {
-	answer, err := s.cfg.Requests.Do(link.Context, logs.GetMoveRequest(address))
-	if link.Context.Err() != nil {
+func (s *RosterService) fetchMove(conn *exchange.Conn, address logs.Group) (*groups.Forward, error) {
+	answer, err := s.cfg.Requests.Do(conn.Context, logs.GetMoveRequest(address))
+	if conn.Context.Err() != nil {
 		return nil, exchange.ErrDisconnected
 	}
 	if err != nil {
 		return nil, fmt.Errorf("client: asking the relay where the group has moved: %w", err)
 	}
 	m, err := parseMoveAnswer(answer.Payload)
-	if m != nil && (m.Address() != address || m.From != link.Relay) {
+	if m != nil && (m.Address() != address || m.From != conn.Relay) {
 		err = errors.New("it is for another group or relay")
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func (d *Driver) AnnounceMove(ctx context.Context, n Name, former *Driver, url s
 	if n.Owner != d.Table.Self || n.Owner != former.Table.Self {
 		return nil, groups.ErrNotOwner
 	}
-	err := d.cfg.Connections.Retry(ctx, func(*exchange.Link) error { return d.Call(ctx, n, groups.Call{Op: groups.Compare}) })
+	err := d.cfg.Connections.Retry(ctx, func(*exchange.Conn) error { return d.Call(ctx, n, groups.Call{Op: groups.Compare}) })
 	if err == nil {
 		err = d.Table.Get(n).Moved
 	}
@@ -81,7 +81,7 @@ func (d *Driver) AnnounceMove(ctx context.Context, n Name, former *Driver, url s
 		return nil, err
 	}
 	a := &announcement{here: d, former: former, name: n, url: url}
-	err = former.cfg.Connections.Retry(ctx, func(link *exchange.Link) error { return a.run(ctx, link) })
+	err = former.cfg.Connections.Retry(ctx, func(conn *exchange.Conn) error { return a.run(ctx, conn) })
 	return a.missedRemovals(), err
 }
 
@@ -94,8 +94,8 @@ type announcement struct {
 	taken        *store.Move    // from there; may be nil
 }
 
-func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
-	taken, err := a.here.cfg.Moves.Get(ctx, a.name.ID, link.Relay)
+func (a *announcement) run(ctx context.Context, conn *exchange.Conn) error {
+	taken, err := a.here.cfg.Moves.Get(ctx, a.name.ID, conn.Relay)
 	if err != nil {
 		return err
 	}
@@ -107,13 +107,13 @@ func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
 		}
 		ours := v.Roster
 		m := &roster.Move{
-			Owner: a.name.Owner, Group: a.name.ID, From: link.Relay, To: ours.Relay, Serial: ours.Admins.Serial, URL: a.url,
+			Owner: a.name.Owner, Group: a.name.ID, From: conn.Relay, To: ours.Relay, Serial: ours.Admins.Serial, URL: a.url,
 		}
 		if err := m.Check(); err != nil {
 			return fmt.Errorf("client: %w", err)
 		}
-		refused := a.put(ctx, link, m)
-		theirs, err := a.fetchTheirs(ctx, link) // it is final if the move has been stored
+		refused := a.put(ctx, conn, m)
+		theirs, err := a.fetchTheirs(ctx, conn) // it is final if the move has been stored
 		if err != nil {
 			return err
 		}
@@ -134,9 +134,9 @@ func (a *announcement) run(ctx context.Context, link *exchange.Link) error {
 	}
 }
 
-func (a *announcement) put(ctx context.Context, link *exchange.Link, m *roster.Move) error {
-	if !link.Supported {
-		return link.Explain(logs.Feature, exchange.ErrUnsupported)
+func (a *announcement) put(ctx context.Context, conn *exchange.Conn, m *roster.Move) error {
+	if !conn.Supported {
+		return conn.Explain(logs.Feature, exchange.ErrUnsupported)
 	}
 	_, err := a.former.cfg.Requests.Do(ctx, logs.EncodeMove(logs.PutMoveVerb, m.Sign(a.former.cfg.Identity)))
 	if err != nil {
@@ -146,14 +146,14 @@ func (a *announcement) put(ctx context.Context, link *exchange.Link, m *roster.M
 }
 
 // fetchTheirs returns the former relay's roster, or nil. It bypasses that client's machine, which may have a later one.
-func (a *announcement) fetchTheirs(ctx context.Context, link *exchange.Link) (*roster.Roster, error) {
+func (a *announcement) fetchTheirs(ctx context.Context, conn *exchange.Conn) (*roster.Roster, error) {
 	address := a.name.Address()
 	read := logs.Read{Log: address.Roster()}
-	reply, err := link.Call(ctx, newFrame(frame.TypeRead, read.Append(nil)))
+	reply, err := conn.Call(ctx, newFrame(frame.TypeRead, read.Append(nil)))
 	if err != nil {
 		return nil, err
 	}
-	fetched := a.former.Rosters.open(link, address, groups.Fetch{Whole: true}, reply)
+	fetched := a.former.Rosters.open(conn, address, groups.Fetch{Whole: true}, reply)
 	return fetched.Roster, fetched.Err
 }
 

@@ -10,7 +10,7 @@ import (
 
 // submit sends a roster to the relay. If the call that made the roster fails later, its error says that the outcome
 // is unknown, unless the relay has refused the roster. The caller holds the lock.
-func (d *Driver) submit(g *runningGroup, link *exchange.Link, e groups.Submit) {
+func (d *Driver) submit(g *runningGroup, conn *exchange.Conn, e groups.Submit) {
 	token := g.Changing()
 	finish := g.pending[token]
 	if finish != nil {
@@ -20,7 +20,7 @@ func (d *Driver) submit(g *runningGroup, link *exchange.Link, e groups.Submit) {
 		}
 	}
 	d.Tasks.Start(func() {
-		err := d.Rosters.Submit(link, e)
+		err := d.Rosters.Submit(conn, e)
 		_ = d.locked(d.life, func() {
 			if g.pending[token] != nil && isRefusal(err) {
 				g.pending[token] = finish

@@ -124,17 +124,17 @@ func (r *resealer) count(passes int) {
 }
 
 // start looks at all groups now and then, and at those that are due, until the connection ends.
-func (r *resealer) start(link *exchange.Link) {
+func (r *resealer) start(conn *exchange.Conn) {
 	r.count(1)
 	r.driver.Tasks.Start(func() {
 		daily := time.NewTicker(resealInterval)
 		defer daily.Stop()
 		for all := true; ; r.count(1) {
-			pause := r.pass(link, r.take(all))
+			pause := r.pass(conn, r.take(all))
 			r.count(-1)
 			select {
 			case <-time.After(pause):
-			case <-link.Context.Done():
+			case <-conn.Context.Done():
 				return
 			}
 			select {
@@ -142,7 +142,7 @@ func (r *resealer) start(link *exchange.Link) {
 				all = false
 			case <-daily.C:
 				all = true
-			case <-link.Context.Done():
+			case <-conn.Context.Done():
 				return
 			}
 		}
@@ -163,11 +163,11 @@ func (r *resealer) take(all bool) []Name {
 
 // pass reseals those of some groups in which a member has a lasting card that is not used yet. It returns the pause
 // before the next pass.
-func (r *resealer) pass(link *exchange.Link, names []Name) time.Duration {
+func (r *resealer) pass(conn *exchange.Conn, names []Name) time.Duration {
 	d, pause := r.driver, lookupPause
 	names = slices.DeleteFunc(names, func(n Name) bool {
 		v := d.Table.Get(n)
-		return !v.IsHosted() || v.Roster.Relay != link.Relay
+		return !v.IsHosted() || v.Roster.Relay != conn.Relay
 	})
 	wanted := make(map[crypto.PublicKey]bool)
 	for _, n := range names {
@@ -175,7 +175,7 @@ func (r *resealer) pass(link *exchange.Link, names []Name) time.Duration {
 			wanted[k] = true
 		}
 	}
-	cards, err := r.cards.find(link.Context, link, slices.Collect(maps.Keys(wanted)))
+	cards, err := r.cards.find(conn.Context, conn, slices.Collect(maps.Keys(wanted)))
 	if err != nil {
 		d.cfg.Logger.Debug("client: could not look up lasting cards", "err", err)
 	}
@@ -192,7 +192,7 @@ func (r *resealer) pass(link *exchange.Link, names []Name) time.Duration {
 				break
 			}
 			pause = rosterPause
-			err := d.Call(link.Context, n, groups.Call{Op: groups.Reseal, Roster: v.Roster.ID})
+			err := d.Call(conn.Context, n, groups.Call{Op: groups.Reseal, Roster: v.Roster.ID})
 			if err != nil {
 				d.cfg.Logger.Debug("client: could not seal a group's key to the lasting cards of its members", "err", err)
 				break

@@ -39,14 +39,14 @@ type RosterService struct {
 }
 
 // Fetch performs that effect.
-func (s *RosterService) Fetch(link *exchange.Link, address logs.Group, f groups.Fetch) groups.Fetched {
-	fetched, _ := s.fetch(link, address, f)
+func (s *RosterService) Fetch(conn *exchange.Conn, address logs.Group, f groups.Fetch) groups.Fetched {
+	fetched, _ := s.fetch(conn, address, f)
 	return fetched
 }
 
 // fetch is Fetch, and also returns the bytes that it has cost.
-func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.Fetch) (fetched groups.Fetched, cost int) {
-	release, err := s.slots.Acquire(link.Context)
+func (s *RosterService) fetch(conn *exchange.Conn, address logs.Group, f groups.Fetch) (fetched groups.Fetched, cost int) {
+	release, err := s.slots.Acquire(conn.Context)
 	if err != nil {
 		return groups.Fetched{Err: exchange.ErrDisconnected}, 0
 	}
@@ -62,7 +62,7 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	} else if f.Joined {
 		read.After.ID[0] = 1 // any but zero counts as use of the group
 	}
-	reply, err := callRelay(link, newFrame(frame.TypeRead, read.Append(nil)))
+	reply, err := callRelay(conn, newFrame(frame.TypeRead, read.Append(nil)))
 	if err != nil {
 		return groups.Fetched{Err: err}, 0
 	}
@@ -70,24 +70,24 @@ func (s *RosterService) fetch(link *exchange.Link, address logs.Group, f groups.
 	for _, e := range reply.Entries {
 		cost += len(e.Frame)
 	}
-	fetched = s.open(link, address, f, reply)
+	fetched = s.open(conn, address, f, reply)
 	if r := fetched.Roster; r != nil && r.IsAdmin(s.cfg.Identity.Public()) {
-		fetched.Left, fetched.Err = s.whoHasLeft(link, r, f.Adding)
+		fetched.Left, fetched.Err = s.whoHasLeft(conn, r, f.Adding)
 		fetched.Framed = whoHasFrame(r, f.Adding)
 	}
 	if reply.Flags&logs.Moved != 0 && fetched.Roster != nil && fetched.Err == nil && !f.Invitation {
-		fetched.Forward, fetched.Err = s.fetchMove(link, address)
+		fetched.Forward, fetched.Err = s.fetchMove(conn, address)
 	}
 	return fetched, cost
 }
 
 // whoHasLeft asks the relay which of some keys have left a group, although its roster lists them.
-func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys []crypto.PublicKey) ([]crypto.PublicKey, error) {
+func (s *RosterService) whoHasLeft(conn *exchange.Conn, r *roster.Roster, keys []crypto.PublicKey) ([]crypto.PublicKey, error) {
 	var left []crypto.PublicKey
 	var mu sync.Mutex
 	listed := slices.DeleteFunc(slices.Clone(keys), func(k crypto.PublicKey) bool { return !r.Has(k) || k == r.Admins.Owner })
 	failures := forEachMember(listed, func(k crypto.PublicKey) error {
-		answer, err := s.cfg.Requests.Do(link.Context, logs.HasLeftRequest(r.Address(), k))
+		answer, err := s.cfg.Requests.Do(conn.Context, logs.HasLeftRequest(r.Address(), k))
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (s *RosterService) whoHasLeft(link *exchange.Link, r *roster.Roster, keys [
 	switch {
 	case len(failures) == 0:
 		return left, nil
-	case link.Context.Err() != nil:
+	case conn.Context.Err() != nil:
 		return nil, exchange.ErrDisconnected
 	}
 	return nil, fmt.Errorf("client: asking the relay whether a member has left: %w", failures[0].Err)
@@ -136,15 +136,15 @@ func needsNoCard(encoded []byte) bool {
 }
 
 // leave tells the relay that the client has left a group. If that fails, the next login repeats it.
-func (s *RosterService) leave(link *exchange.Link, address logs.Group, epoch uint32) {
-	_, err := s.cfg.Requests.Do(link.Context, logs.LeaveRequest(address, epoch))
+func (s *RosterService) leave(conn *exchange.Conn, address logs.Group, epoch uint32) {
+	_, err := s.cfg.Requests.Do(conn.Context, logs.LeaveRequest(address, epoch))
 	if err != nil {
 		s.cfg.Logger.Debug("client: the relay has not recorded that a group was left", "err", err) // it may have no roster
 	}
 }
 
 // open verifies the reply to a Fetch, and takes the keys from it.
-func (s *RosterService) open(link *exchange.Link, address logs.Group, f groups.Fetch, reply *logs.Reply) groups.Fetched {
+func (s *RosterService) open(conn *exchange.Conn, address logs.Group, f groups.Fetch, reply *logs.Reply) groups.Fetched {
 	switch {
 	case reply.Code == frame.CodeNotInRoom:
 		return groups.Fetched{}
@@ -162,9 +162,9 @@ func (s *RosterService) open(link *exchange.Link, address logs.Group, f groups.F
 	switch {
 	case err != nil:
 		return groups.Fetched{Err: fmt.Errorf("%w: %w", ErrRelayRoster, err)}
-	case r.Relay != link.Relay && f.Have == nil: // the relay has changed its identity
+	case r.Relay != conn.Relay && f.Have == nil: // the relay has changed its identity
 		return groups.Fetched{}
-	case r.Address() != address || r.Relay != link.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.cfg.Identity.Public()):
+	case r.Address() != address || r.Relay != conn.Relay || f.Whole && len(r.KeyBlock) == 0 || !r.Has(s.cfg.Identity.Public()):
 		return groups.Fetched{Err: ErrRelayRoster}
 	}
 	if f.Joined && !s.hasLastingFrame(r, part) {
@@ -264,8 +264,8 @@ func logKeyOf(key *crypto.GroupKey) roster.LogKeys {
 	return roster.LogKeys{{Epoch: key.Epoch(), Key: roster.DeriveLogKey(key)}}
 }
 
-// Sign performs that effect. link may be nil.
-func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.Sign) (signed groups.Signed) {
+// Sign performs that effect. conn may be nil.
+func (s *RosterService) Sign(ctx context.Context, conn *exchange.Conn, e groups.Sign) (signed groups.Signed) {
 	r := e.Draft
 	if signed.Key = e.Key; e.Key == nil {
 		secret := make([]byte, 32)
@@ -282,7 +282,7 @@ func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.
 	}
 	if r.IsHosted() {
 		signed.Err = s.cfg.Requests.Retry.Do(ctx, new(retry.Outage), nil, func() (err error) {
-			r.KeyBlock, signed.Unsealed, err = s.sealBlock(ctx, link, &r, signed.Key, e)
+			r.KeyBlock, signed.Unsealed, err = s.sealBlock(ctx, conn, &r, signed.Key, e)
 			return err
 		})
 	}
@@ -294,7 +294,7 @@ func (s *RosterService) Sign(ctx context.Context, link *exchange.Link, e groups.
 
 // sealBlock returns the key block of r, and the members that have no frame in it because they have no usable card. It
 // fails if a lookup fails. It also fails if the client itself gets no frame, since a crash could then lose the key.
-func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (
+func (s *RosterService) sealBlock(ctx context.Context, conn *exchange.Conn, r *roster.Roster, key *crypto.GroupKey, e groups.Sign) (
 	_ []byte, unsealed []groups.Failure, fatal error,
 ) {
 	block, self, id := roster.NewKeyBlock(r.Address(), key, e.LogKeys), s.cfg.Identity.Public(), r.FrameID()
@@ -316,7 +316,7 @@ func (s *RosterService) sealBlock(ctx context.Context, link *exchange.Link, r *r
 			ordinary = append(ordinary, to)
 		}
 	}
-	cards, err := s.cards.find(ctx, link, stale)
+	cards, err := s.cards.find(ctx, conn, stale)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -368,7 +368,7 @@ func recipientsOf(r *roster.Roster) []crypto.PublicKey {
 }
 
 // Submit performs that effect.
-func (s *RosterService) Submit(link *exchange.Link, e groups.Submit) error {
+func (s *RosterService) Submit(conn *exchange.Conn, e groups.Submit) error {
 	f := newFrame(frame.TypeRoster, slices.Concat([]byte{0}, e.Roster.Encoded, e.Roster.KeyBlock))
 	if e.Repair {
 		f.Payload[0] = 1
@@ -377,7 +377,7 @@ func (s *RosterService) Submit(link *exchange.Link, e groups.Submit) error {
 		f.Flags = logs.FlagBased
 		binary.BigEndian.PutUint32(f.ID[:], e.Basis)
 	}
-	reply, err := callRelay(link, f)
+	reply, err := callRelay(conn, f)
 	switch {
 	case err != nil || reply.Code == 0:
 		return err
@@ -396,9 +396,9 @@ func newFrame(t frame.Type, payload []byte) *frame.Brep {
 }
 
 // callRelay sends a frame and waits for the reply, which may be a refusal.
-func callRelay(link *exchange.Link, f *frame.Brep) (*logs.Reply, error) {
-	reply, err := link.Call(link.Context, f)
-	if err != nil && link.Context.Err() != nil {
+func callRelay(conn *exchange.Conn, f *frame.Brep) (*logs.Reply, error) {
+	reply, err := conn.Call(conn.Context, f)
+	if err != nil && conn.Context.Err() != nil {
 		return nil, exchange.ErrDisconnected
 	}
 	return reply, err

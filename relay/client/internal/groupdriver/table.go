@@ -33,7 +33,7 @@ type View struct {
 	released   chan struct{}   // closed when Holding ends
 	logKey     roster.EpochKey // that of its latest key
 	Holding    bool            // publications must wait
-	synced     *exchange.Link  // on which the relay has the same roster; may be nil
+	synced     *exchange.Conn  // on which the relay has the same roster; may be nil
 	ListedIn   uint32          // the last epoch in which the relay has listed the client, or zero
 	Membership int             // counts the times that the client has joined or returned
 	absence    absence         // a time in which the relay's roster lacked the client, but the client kept its keys
@@ -120,7 +120,7 @@ type status struct {
 	absence  error
 	holding  bool
 	listedIn uint32
-	synced   *exchange.Link
+	synced   *exchange.Conn
 }
 
 // show replaces a group's view, and has the subscriptions follow. Its calls must not overlap.

@@ -74,7 +74,7 @@ type deskLetter struct {
 	// These fields are set when the letter arrives.
 	lookups uint64         // Desk.lookups
 	number  uint64         // Desk.arrivals
-	link    *exchange.Link // may be nil
+	link    *exchange.Conn // may be nil
 
 	isSecondTry bool
 	isSettled   atomic.Bool // it has been handled, or a later letter has made it void
@@ -140,7 +140,7 @@ func (d *Desk) SyncPasses(ctx context.Context) error { return d.passes.sync(ctx)
 // Sharing also moves the links that are only in the Store into the identity's record.
 func (d *Desk) keepRelayCurrent() {
 	for {
-		link, err := d.cfg.Connections.Link(d.cfg.Life)
+		link, err := d.cfg.Connections.Await(d.cfg.Life)
 		if err != nil {
 			return
 		}

@@ -149,7 +149,7 @@ func (j *Joiner) Join(ctx context.Context, l *invite.Link, name string) (*invite
 	if !invite.IsName(name) {
 		return nil, ErrName
 	}
-	conn, err := j.cfg.Connections.Link(ctx)
+	conn, err := j.cfg.Connections.Await(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ type Config struct {
 
 // compare returns a group's state after comparing it with the relay's. That is nil if the group is unknown.
 func (c *Config) compare(ctx context.Context, n groupdriver.Name) (s *groups.State, err error) {
-	err = c.Connections.Retry(ctx, func(*exchange.Link) error {
+	err = c.Connections.Retry(ctx, func(*exchange.Conn) error {
 		return c.Driver.Call(ctx, n, groups.Call{Op: groups.Compare})
 	})
 	s = c.Driver.Table.Get(n).State

@@ -84,7 +84,7 @@ type Status struct {
 
 // NewLink makes and stores a link. address is that of the client's relay.
 func (d *Desk) NewLink(ctx context.Context, n groupdriver.Name, o Options, address string) (*invite.Terms, error) {
-	conn, err := d.cfg.Connections.Link(ctx)
+	conn, err := d.cfg.Connections.Await(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -19,11 +19,11 @@ type passKeeper struct {
 	book *book
 
 	turn groupdriver.Lock
-	link *exchange.Link    // the connection that told is about
+	link *exchange.Conn    // the connection that told is about
 	told map[string]string // the states of the passes, by ID
 }
 
-func admitsGuests(link *exchange.Link) bool {
+func admitsGuests(link *exchange.Conn) bool {
 	return link != nil && slices.Contains(link.Features, passwire.GuestsFeature)
 }
 
@@ -71,7 +71,7 @@ func (k *passKeeper) changed(ctx context.Context, relay crypto.PublicKey) (passe
 
 // addGuest tells the relay that a link admits a key. That does nothing unless the key has logged in with a pass.
 func (k *passKeeper) addGuest(ctx context.Context, o *invite.Offer, key crypto.PublicKey) error {
-	link, err := k.cfg.Connections.Link(ctx)
+	link, err := k.cfg.Connections.Await(ctx)
 	if err != nil || !admitsGuests(link) {
 		return err
 	}
@@ -83,7 +83,7 @@ func (k *passKeeper) addGuest(ctx context.Context, o *invite.Offer, key crypto.P
 }
 
 // follow calls sync whenever a group changes, until the connection ends.
-func (k *passKeeper) follow(link *exchange.Link) {
+func (k *passKeeper) follow(link *exchange.Conn) {
 	for admitsGuests(link) {
 		_, groupChanged := k.cfg.Driver.Table.Names()
 		k.cfg.Driver.Persist(link.Context, k.sync)

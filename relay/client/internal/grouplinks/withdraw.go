@@ -71,7 +71,7 @@ func (d *Desk) withdraw(ctx context.Context, leave *deskLetter) error {
 // An inboxPass records that the inbox was read to its end on a connection. arrivals is how many letters the Desk had
 // received by then. All letters that were waiting behind those letters have arrived too.
 type inboxPass struct {
-	link     *exchange.Link
+	link     *exchange.Conn
 	arrivals uint64
 }
 

@@ -112,13 +112,13 @@ func (s *Sealer) AwaitKey(ctx context.Context, mayBeOffline bool) error {
 		return err
 	}
 	for {
-		link := s.topics.connections.Current()
+		conn := s.topics.connections.Current()
 		v := s.promptedView()
 		switch {
-		case link == nil && (mayBeOffline || !v.IsHosted() || v.Err != nil):
+		case conn == nil && (mayBeOffline || !v.IsHosted() || v.Err != nil):
 			return nil
-		case link == nil:
-			if _, err := s.topics.connections.Link(ctx); err != nil {
+		case conn == nil:
+			if _, err := s.topics.connections.Await(ctx); err != nil {
 				return err
 			}
 		case !v.Holding:
@@ -126,7 +126,7 @@ func (s *Sealer) AwaitKey(ctx context.Context, mayBeOffline bool) error {
 		default:
 			select {
 			case <-v.Released():
-			case <-link.Context.Done():
+			case <-conn.Context.Done():
 			case <-ctx.Done():
 				return ctx.Err()
 			}

@@ -24,7 +24,7 @@ type Arrival struct {
 
 	Session *brepclient.Client // that delivered it most recently
 	Frame   frame.Brep         // without the payload
-	Key     store.LetterKey    // zero if its repeats cannot be recognized
+	Key     store.SeenKey      // zero if its repeats cannot be recognized
 	Kept    bool               // the relay has it until it is acknowledged
 
 	// JobAttempt is the attempt that the relay has announced for a pool's job. It is zero for other letters.
@@ -52,7 +52,7 @@ type Arrival struct {
 }
 
 // NewArrival returns the arrival of a frame, without its letter.
-func NewArrival(s *brepclient.Client, f *frame.Brep, key store.LetterKey) *Arrival {
+func NewArrival(s *brepclient.Client, f *frame.Brep, key store.SeenKey) *Arrival {
 	a := &Arrival{Session: s, Frame: *f, Key: key, Kept: isKept(s, f)}
 	a.Frame.Payload = nil
 	return a
@@ -111,7 +111,7 @@ func (a *Arrival) answer(send func(*brepclient.Client, *frame.Brep)) {
 	}
 }
 
-func (a *Arrival) hasKey() bool { return a.Key != store.LetterKey{} }
+func (a *Arrival) hasKey() bool { return a.Key != store.SeenKey{} }
 
 // AckUnread acknowledges a frame without signing that it was read.
 func AckUnread(s *brepclient.Client, f *frame.Brep) {
@@ -125,14 +125,14 @@ func AckUnread(s *brepclient.Client, f *frame.Brep) {
 // The signature of ENCRYPTED_DATA does not cover the id, which may be missing too; but its ciphertext has a random nonce, so
 // that it never is the same again. Any relay can forge DATA or SIGNED_DATA under the id of another message, so their content
 // counts too.
-func KeyOf(f *frame.Brep) store.LetterKey {
-	k := store.LetterKey{Sender: f.Sender, ID: f.ID}
+func KeyOf(f *frame.Brep) store.SeenKey {
+	k := store.SeenKey{Sender: f.Sender, ID: f.ID}
 	switch {
 	case f.Type == frame.TypeEncryptedData:
 		sum := sha256.Sum256(f.Payload)
 		copy(k.ID[:], sum[:])
 	case f.ID == [16]byte{}:
-		return store.LetterKey{}
+		return store.SeenKey{}
 	case f.Type != frame.TypeSealed:
 		k.ID = brepstore.DeriveID(f, f.ID)
 	}

@@ -49,10 +49,10 @@ type Queue struct {
 
 	mu       sync.Mutex
 	lines    lines
-	unread   map[store.LetterKey]*Arrival          // the letters in lines that have a key
-	attempts *ttlcache.Cache[store.LetterKey, int] // of the letters that the relay has taken back
-	turns    int64                                 // given out so far
-	quota    outbox.Load                           // what the relay stores from one sender; zero is unknown or unlimited
+	unread   map[store.SeenKey]*Arrival          // the letters in lines that have a key
+	attempts *ttlcache.Cache[store.SeenKey, int] // of the letters that the relay has taken back
+	turns    int64                               // given out so far
+	quota    outbox.Load                         // what the relay stores from one sender; zero is unknown or unlimited
 	ahead    lookahead
 	clock    clock
 	paused   bool // see Pause
@@ -73,8 +73,8 @@ func New(cfg Config) *Queue {
 	q := &Queue{
 		cfg: cfg, room: make(chan struct{}, 1), clock: clock{local: cfg.Now},
 		lines:    lines{of: make(map[crypto.PublicKey]*line)},
-		unread:   make(map[store.LetterKey]*Arrival),
-		attempts: ttlcache.New[store.LetterKey, int](maxPassedLetters + WindowLetters),
+		unread:   make(map[store.SeenKey]*Arrival),
+		attempts: ttlcache.New[store.SeenKey, int](maxPassedLetters + WindowLetters),
 	}
 	q.tenure, q.endTenure = context.WithCancel(context.Background())
 	return q
@@ -281,7 +281,7 @@ func (q *Queue) ForgetWaiting() (jobs []*Arrival) {
 }
 
 // Renumber sets the JobAttempt of a job that the relay has delivered again.
-func (q *Queue) Renumber(k store.LetterKey, attempt int) {
+func (q *Queue) Renumber(k store.SeenKey, attempt int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if a := q.unread[k]; a != nil {

@@ -21,7 +21,7 @@ const (
 
 // discardedKey returns the key under which a discarded letter is remembered. It is not that of a sealed letter, because it
 // lacks the marker.
-func discardedKey(k store.LetterKey, late bool) store.LetterKey {
+func discardedKey(k store.SeenKey, late bool) store.SeenKey {
 	for i := range k.ID {
 		k.ID[i] = ^k.ID[i]
 	}
@@ -32,8 +32,8 @@ func discardedKey(k store.LetterKey, late bool) store.LetterKey {
 }
 
 // Classify looks up the letter with the key k, which s has delivered in f.
-func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepclient.Client) Verdict {
-	if k == (store.LetterKey{}) {
+func (q *Queue) Classify(k store.SeenKey, f *frame.Brep, s *brepclient.Client) Verdict {
+	if k == (store.SeenKey{}) {
 		return IsNew
 	}
 	q.mu.Lock()
@@ -50,7 +50,7 @@ func (q *Queue) Classify(k store.LetterKey, f *frame.Brep, s *brepclient.Client)
 		if seen.Has(k) { // it is remembered by its content, so whoever repeats it must not get a signature for another ID
 			return IsSpare
 		}
-	case seen.Has(k), seen.Has(store.LetterKey{Sender: f.Sender, ID: f.ID}): // older Stores have only ids
+	case seen.Has(k), seen.Has(store.SeenKey{Sender: f.Sender, ID: f.ID}): // older Stores have only ids
 		return IsConsumed
 	}
 	return IsNew

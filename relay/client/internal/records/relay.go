@@ -41,15 +41,15 @@ type slot struct {
 }
 
 // connection waits for a connection, and checks that its relay keeps records.
-func (t *Table) connection(ctx context.Context) (*exchange.Link, error) {
-	link, err := t.cfg.Connections.Link(ctx)
+func (t *Table) connection(ctx context.Context) (*exchange.Conn, error) {
+	conn, err := t.cfg.Connections.Await(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(link.Features, recordwire.Feature) {
+	if !slices.Contains(conn.Features, recordwire.Feature) {
 		return nil, ErrUnsupported
 	}
-	return link, nil
+	return conn, nil
 }
 
 func (t *Table) ask(ctx context.Context, body []byte) (*recordwire.Message, error) {
@@ -70,12 +70,12 @@ func (t *Table) put(ctx context.Context, r *record) error {
 	old := t.slots[r.id]
 	request := recordwire.Message{Type: recordwire.PutVerb, ID: r.id, Replaces: old.version, Version: r.version, Data: r.sealed}
 	body := request.Encode()
-	link, err := t.connection(ctx)
+	conn, err := t.connection(ctx)
 	if err != nil {
 		return err
 	}
-	if len(body)+requestNumberSize > link.MaxPayload { // the relay would close the connection
-		cause := fmt.Errorf("the relay accepts requests of up to %d bytes", link.MaxPayload)
+	if len(body)+requestNumberSize > conn.MaxPayload { // the relay would close the connection
+		cause := fmt.Errorf("the relay accepts requests of up to %d bytes", conn.MaxPayload)
 		return &FullError{Capacity: capacity(r.name, old.size), Cause: cause}
 	}
 	answer, err := t.ask(ctx, body)

@@ -37,7 +37,7 @@ func (t *Table) Run() {
 	}
 	backoff := retry.Backoff{Min: time.Second, Max: 10 * time.Minute, Jitter: retry.HalfJitter}
 	for failures := 0; ; {
-		link, err := t.cfg.Connections.Link(life)
+		conn, err := t.cfg.Connections.Await(life)
 		if err != nil {
 			return
 		}
@@ -45,16 +45,16 @@ func (t *Table) Run() {
 		err = t.Refresh(life)
 		if err == nil || errors.Is(err, ErrUnsupported) {
 			failures = 0
-		} else if link.Context.Err() == nil && life.Err() == nil {
+		} else if conn.Context.Err() == nil && life.Err() == nil {
 			t.cfg.Logger.Warn("client: cannot compare the identity's records with the relay's; trying again later", "err", err)
 			again = time.After(backoff.Delay(failures))
 			failures++
 		}
 		select {
 		case <-t.noticed:
-			retry.Sleep(link.Context, syncPause)
+			retry.Sleep(conn.Context, syncPause)
 		case <-again:
-		case <-link.Context.Done():
+		case <-conn.Context.Done():
 		}
 	}
 }
@@ -62,23 +62,23 @@ func (t *Table) Run() {
 // Sync compares all records with the relay's, at the cost of one small request if none has changed. Afterwards, the
 // copies include every write that had succeeded before the call. It waits for a connection.
 func (t *Table) Sync(ctx context.Context) error {
-	return t.withTurn(ctx, func(link *exchange.Link) error { return t.sync(ctx, link) })
+	return t.withTurn(ctx, func(conn *exchange.Conn) error { return t.sync(ctx, conn) })
 }
 
 // Refresh is like Sync, but does nothing if the records have been compared on this connection, and the relay has
 // not told of a change since.
 func (t *Table) Refresh(ctx context.Context) error {
-	return t.withTurn(ctx, func(link *exchange.Link) error {
-		if t.syncedOn == link && !t.stale.Load() {
+	return t.withTurn(ctx, func(conn *exchange.Conn) error {
+		if t.syncedOn == conn && !t.stale.Load() {
 			return nil
 		}
-		return t.sync(ctx, link)
+		return t.sync(ctx, conn)
 	})
 }
 
 // sync is called with the turn.
-func (t *Table) sync(ctx context.Context, link *exchange.Link) error {
-	if t.syncedOn != link {
+func (t *Table) sync(ctx context.Context, conn *exchange.Conn) error {
+	if t.syncedOn != conn {
 		clear(t.refused)
 	}
 	t.stale.Store(false)
@@ -96,7 +96,7 @@ func (t *Table) sync(ctx context.Context, link *exchange.Link) error {
 		}
 		return err
 	}
-	t.syncedOn = link
+	t.syncedOn = conn
 	return nil
 }
 

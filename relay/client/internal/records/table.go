@@ -56,7 +56,7 @@ type Table struct {
 
 	// The turn is held while the relay is asked, and guards the fields below it.
 	turn     chan struct{}
-	syncedOn *exchange.Link
+	syncedOn *exchange.Conn
 	slots    map[recordwire.ID]slot
 	refused  map[recordwire.ID]bool // copies that the relay had no room for, on this connection
 
@@ -117,8 +117,8 @@ func (t *Table) Watch(prefix string) (map[string][]byte, <-chan struct{}) {
 
 // Read returns a record's data after a Sync, or nil if it has none.
 func (t *Table) Read(ctx context.Context, name string) (data []byte, err error) {
-	err = t.withTurn(ctx, func(link *exchange.Link) error {
-		current, err := t.current(ctx, link, name)
+	err = t.withTurn(ctx, func(conn *exchange.Conn) error {
+		current, err := t.current(ctx, conn, name)
 		data = current.content()
 		return err
 	})
@@ -133,13 +133,13 @@ func (t *Table) Read(ctx context.Context, name string) (data []byte, err error) 
 //
 // The error is that of change, ErrUnsupported, a *FullError, request.ErrTooLarge, or that of a request.
 func (t *Table) Update(ctx context.Context, name string, change func(old []byte) ([]byte, error)) error {
-	return t.withTurn(ctx, func(link *exchange.Link) error {
-		return repeatOnConflict(ctx, func() error { return t.update(ctx, link, name, change) })
+	return t.withTurn(ctx, func(conn *exchange.Conn) error {
+		return repeatOnConflict(ctx, func() error { return t.update(ctx, conn, name, change) })
 	})
 }
 
-func (t *Table) update(ctx context.Context, link *exchange.Link, name string, change func([]byte) ([]byte, error)) error {
-	old, err := t.current(ctx, link, name)
+func (t *Table) update(ctx context.Context, conn *exchange.Conn, name string, change func([]byte) ([]byte, error)) error {
+	old, err := t.current(ctx, conn, name)
 	if err != nil {
 		return err
 	}
@@ -173,8 +173,8 @@ func (t *Table) update(ctx context.Context, link *exchange.Link, name string, ch
 }
 
 // current syncs, and returns the copy of a record or nil. The caller holds the turn.
-func (t *Table) current(ctx context.Context, link *exchange.Link, name string) (*record, error) {
-	err := t.sync(ctx, link)
+func (t *Table) current(ctx context.Context, conn *exchange.Conn, name string) (*record, error) {
+	err := t.sync(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -208,7 +208,7 @@ func (t *Table) makeRoom(ctx context.Context, id recordwire.ID) error {
 }
 
 // withTurn waits for a connection to a relay that keeps records, and calls f with the turn.
-func (t *Table) withTurn(ctx context.Context, f func(*exchange.Link) error) error {
+func (t *Table) withTurn(ctx context.Context, f func(*exchange.Conn) error) error {
 	t.markUsed()
 	select {
 	case t.turn <- struct{}{}:
@@ -216,11 +216,11 @@ func (t *Table) withTurn(ctx context.Context, f func(*exchange.Link) error) erro
 		return ctx.Err()
 	}
 	defer func() { <-t.turn }()
-	link, err := t.connection(ctx)
+	conn, err := t.connection(ctx)
 	if err != nil {
 		return err
 	}
-	return f(link)
+	return f(conn)
 }
 
 func (t *Table) mergeFor(name string) Merge {

@@ -18,8 +18,8 @@ const letterKeySize = 32 + 16
 // seenDelay is how long AddSoon collects letters for one write.
 const seenDelay = 100 * time.Millisecond
 
-// A LetterKey identifies a letter and its duplicates.
-type LetterKey struct {
+// A SeenKey identifies a letter and its duplicates.
+type SeenKey struct {
 	Sender [32]byte
 	ID     [16]byte
 }
@@ -31,12 +31,12 @@ type Seen struct {
 	writing chan struct{} // lock held during a write; taken before mu
 
 	mu        sync.Mutex
-	letters   *ttlcache.Cache[LetterKey, *seenRecord] // the record is nil if it was not written
-	next      *seenBatch                              // the letters that wait to be written, or nil
-	deferred  *seenBatch                              // the latest with a timer, or nil
-	unwritten int                                     // the letters in next and in the batch that is being written
-	last      int64                                   // time in the key of the latest record
-	stale     []string                                // keys to delete with the next write
+	letters   *ttlcache.Cache[SeenKey, *seenRecord] // the record is nil if it was not written
+	next      *seenBatch                            // the letters that wait to be written, or nil
+	deferred  *seenBatch                            // the latest with a timer, or nil
+	unwritten int                                   // the letters in next and in the batch that is being written
+	last      int64                                 // time in the key of the latest record
+	stale     []string                              // keys to delete with the next write
 }
 
 // A seenRecord is deleted when all of its letters have been forgotten.
@@ -53,8 +53,8 @@ type seenBatch struct {
 
 // NewSeen returns a Seen that keeps up to capacity letters in memory only.
 func NewSeen(capacity int) *Seen {
-	s := &Seen{letters: ttlcache.New[LetterKey, *seenRecord](capacity), writing: make(chan struct{}, 1)}
-	s.letters.OnRemove = func(_ LetterKey, r *seenRecord) {
+	s := &Seen{letters: ttlcache.New[SeenKey, *seenRecord](capacity), writing: make(chan struct{}, 1)}
+	s.letters.OnRemove = func(_ SeenKey, r *seenRecord) {
 		if r == nil {
 			return
 		}
@@ -86,7 +86,7 @@ func (s *Seen) restore(item inbox.Item) error {
 }
 
 // Has reports whether a letter is remembered. It does not wait for writes.
-func (s *Seen) Has(k LetterKey) bool {
+func (s *Seen) Has(k SeenKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.letters.Has(k, time.Time{})
@@ -94,17 +94,17 @@ func (s *Seen) Has(k LetterKey) bool {
 
 // Add remembers a letter, after waiting until it is written. If that fails, the error is
 // reported and the letter is remembered in memory.
-func (s *Seen) Add(k LetterKey) { s.AddSoon(k, 0) }
+func (s *Seen) Add(k SeenKey) { s.AddSoon(k, 0) }
 
 // AddSoon is like Add, but does not wait if that leaves no more than the given number of letters unwritten.
-func (s *Seen) AddSoon(k LetterKey, unwritten int) {
+func (s *Seen) AddSoon(k SeenKey, unwritten int) {
 	if batch := s.collect(k, unwritten); batch != nil {
 		s.await(batch)
 	}
 }
 
 // collect adds a letter to the next batch, and returns that if the caller has to wait for it.
-func (s *Seen) collect(k LetterKey, unwritten int) *seenBatch {
+func (s *Seen) collect(k SeenKey, unwritten int) *seenBatch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.bucket != nil {
@@ -181,6 +181,6 @@ func (s *Seen) write(batch *seenBatch) {
 // remember puts the letters in the value of a record into the cache.
 func (s *Seen) remember(value []byte, record *seenRecord) {
 	for b := range slices.Chunk(value, letterKeySize) {
-		s.letters.Put(LetterKey{[32]byte(b), [16]byte(b[32:])}, record, time.Time{})
+		s.letters.Put(SeenKey{[32]byte(b), [16]byte(b[32:])}, record, time.Time{})
 	}
 }

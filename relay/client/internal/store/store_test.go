@@ -108,7 +108,7 @@ func FuzzJournal(f *testing.F) {
 
 const year = 365 * 24 * time.Hour
 
-func letter(n int) LetterKey { return LetterKey{ID: [16]byte{byte(n), byte(n >> 8)}} }
+func letter(n int) SeenKey { return SeenKey{ID: [16]byte{byte(n), byte(n >> 8)}} }
 
 // TestSeen checks that the capacity holds and that the oldest letters are forgotten first.
 func TestSeen(t *testing.T) {

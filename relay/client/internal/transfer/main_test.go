@@ -40,7 +40,7 @@ func run(t *testing.T, f func(t *testing.T, r *network)) {
 	synctest.Test(t, func(t *testing.T) { f(t, &network{t: t}) })
 }
 
-// A node is a Manager on a network, and its Link.
+// A node is a Manager on a network, and its Courier.
 type node struct {
 	*Manager
 	t       *testing.T

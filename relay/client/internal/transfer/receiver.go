@@ -14,10 +14,10 @@ import (
 
 // A receiver handles incoming transfers on one goroutine. Others pass it work through jobs.
 type receiver struct {
-	life   context.Context
-	link   Link
-	policy Policy
-	logger *slog.Logger
+	life    context.Context
+	courier Courier
+	policy  Policy
+	logger  *slog.Logger
 
 	jobs           jobQueue
 	decisions      chan decision
@@ -78,9 +78,9 @@ type decision struct {
 	temporary bool
 }
 
-func newReceiver(life context.Context, link Link, policy Policy, logger *slog.Logger) *receiver {
+func newReceiver(life context.Context, courier Courier, policy Policy, logger *slog.Logger) *receiver {
 	return &receiver{
-		life: life, link: link, policy: policy, logger: logger,
+		life: life, courier: courier, policy: policy, logger: logger,
 		jobs:           jobQueue{ready: make(chan struct{}, 1)},
 		decisions:      make(chan decision),
 		waitingReplies: make(chan struct{}, maxWaitingReplies),
@@ -158,7 +158,7 @@ func (r *receiver) handleStray(k key, m *Message, last bool) {
 	}
 	if (m.isStored() || o.stored) && !o.reported {
 		o.reported = true
-		r.link.SendDiscarded(m.sender(), k.id)
+		r.courier.SendDiscarded(m.sender(), k.id)
 	}
 	r.history.set(k, o)
 }
@@ -368,7 +368,7 @@ func (r *receiver) fail(d *download, why error) {
 	r.sendReason(d, why)
 	o := outcome{reported: d.maySeemSent(), stored: d.stored != nil}
 	if o.reported {
-		r.link.SendDiscarded(d.sender, d.key.id)
+		r.courier.SendDiscarded(d.sender, d.key.id)
 	}
 	r.abandon(d, why, o)
 	r.sendOp(d.sender, d.key, filepart.Cancel)

@@ -48,7 +48,7 @@ func (r *receiver) sendHave(to Peer, k key, index uint32) Sent {
 // sendReply sends a reply, and retries it in the background after a temporary refusal. It returns
 // this attempt, or nil if it could not be queued.
 func (r *receiver) sendReply(re reply) Sent {
-	sent, err := r.link.SendControl(r.life, re.to, re.control.Content())
+	sent, err := r.courier.SendControl(r.life, re.to, re.control.Content())
 	if err != nil {
 		r.logger.Debug("client: a file transfer's control was not sent", "to", re.to.Key, "err", err)
 		return nil

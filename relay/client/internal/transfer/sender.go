@@ -27,22 +27,22 @@ type Source struct {
 
 // A sender has the state that outgoing transfers share. It is safe for concurrent use.
 type sender struct {
-	life  context.Context
-	link  Link
-	slots chan struct{} // holds a token for each part in flight
+	life    context.Context
+	courier Courier
+	slots   chan struct{} // holds a token for each part in flight
 
 	mu     sync.Mutex
 	active map[key]*feedback
 }
 
-func newSender(life context.Context, link Link) *sender {
-	return &sender{life: life, link: link, slots: make(chan struct{}, MaxInFlight), active: make(map[key]*feedback)}
+func newSender(life context.Context, courier Courier) *sender {
+	return &sender{life: life, courier: courier, slots: make(chan struct{}, MaxInFlight), active: make(map[key]*feedback)}
 }
 
 // send implements Manager.Send.
 func (s *sender) send(ctx context.Context, to crypto.PublicKey, f Source, mayStore bool) (stored bool, err error) {
 	u := &upload{
-		life: s.life, link: s.link, slots: s.slots, to: to, source: f,
+		life: s.life, courier: s.courier, slots: s.slots, to: to, source: f,
 		layout: layout{f.Size, min(f.Size, FirstPartSize)}, feedback: newFeedback(),
 		results: make(chan partResult), reminded: make(chan struct{}),
 	}
@@ -67,7 +67,7 @@ func (s *sender) send(ctx context.Context, to crypto.PublicKey, f Source, maySto
 	}
 	// A receiver that has postponed a stored file keeps its parts until it is told otherwise.
 	receiverKnows := !mayStore && (errors.Is(err, ErrRefused) || errors.Is(err, ErrCancelled))
-	if s.life.Err() == nil && !receiverKnows && !s.link.IsLegacyRecipient(err) {
+	if s.life.Err() == nil && !receiverKnows && !s.courier.IsLegacyRecipient(err) {
 		s.sendCancel(k, u.unreadable)
 	}
 	return false, err
@@ -79,10 +79,10 @@ func (s *sender) sendCancel(k key, unreadable bool) {
 	ctx, stop := context.WithTimeout(s.life, time.Second)
 	defer stop()
 	if unreadable {
-		_, _ = s.link.SendControl(ctx, Peer{Key: k.peer}, reasonChanged.control(k.id).Content())
+		_, _ = s.courier.SendControl(ctx, Peer{Key: k.peer}, reasonChanged.control(k.id).Content())
 	}
 	control := filepart.Control{Transfer: k.id, Op: filepart.Cancel}
-	sent, err := s.link.SendControl(ctx, Peer{Key: k.peer}, control.Content())
+	sent, err := s.courier.SendControl(ctx, Peer{Key: k.peer}, control.Content())
 	if err != nil {
 		return // the receiver will time out
 	}

@@ -145,12 +145,12 @@ func (l *slowLink) SendPart(ctx context.Context, to crypto.PublicKey, c crypto.C
 func TestPartsAreSealedConcurrentlyAndSentInOrder(t *testing.T) {
 	run(t, func(t *testing.T, r *network) {
 		a, b := r.receiver(testenv.NumberedIdentity(1), nil), r.receiver(testenv.NumberedIdentity(2), nil)
-		link := &slowLink{node: a}
-		a.out.link = link
+		courier := &slowLink{node: a}
+		a.out.courier = courier
 		data := content(FirstPartSize + 20*part)
 		require.NoError(t, a.sendFile(t.Context(), b.key, source("a", data)))
 		b.has("a", data)
-		require.Equal(t, MaxInFlight, link.most)
-		require.Equal(t, 21, link.calls, "a part out of order would have been sent again")
+		require.Equal(t, MaxInFlight, courier.most)
+		require.Equal(t, 21, courier.calls, "a part out of order would have been sent again")
 	})
 }

@@ -1,7 +1,7 @@
 // Package transfer sends and receives files of any size as series of sealed messages (spec
 // native.md, "Content types" and "Files for an absent recipient").
 //
-// It knows nothing about connections or keys. A [Manager] sends through a [Link], and is given
+// It knows nothing about connections or keys. A [Manager] sends through a [Courier], and is given
 // incoming messages with [Manager.Take]. Package client documents the behaviour that
 // applications see, and converts its public types to the ones here.
 //
@@ -47,8 +47,8 @@ var (
 	ErrStopped = errors.New("client: file transfers have stopped")
 )
 
-// A Link sends messages. It must be safe for concurrent use.
-type Link interface {
+// A Courier sends messages. It must be safe for concurrent use.
+type Courier interface {
 	// SendPart seals and queues a part of a file. It blocks while the queue is full.
 	SendPart(ctx context.Context, to crypto.PublicKey, part crypto.Content, o PartOptions) (Sent, error)
 
@@ -147,8 +147,8 @@ type Manager struct {
 
 // New returns a Manager that works until ctx is done. All fields of the policy except Known
 // must be set.
-func New(ctx context.Context, link Link, policy Policy, logger *slog.Logger) *Manager {
-	m := &Manager{out: newSender(ctx, link), in: newReceiver(ctx, link, policy, logger)}
+func New(ctx context.Context, courier Courier, policy Policy, logger *slog.Logger) *Manager {
+	m := &Manager{out: newSender(ctx, courier), in: newReceiver(ctx, courier, policy, logger)}
 	_, _ = rand.Read(m.run[:]) // never fails
 	return m
 }

@@ -41,7 +41,7 @@ var reminderBackoff = retry.Backoff{Min: 5 * time.Minute, Max: 80 * time.Minute,
 // An upload is an outgoing transfer. It belongs to the goroutine that called Manager.Send.
 type upload struct {
 	life     context.Context
-	link     Link
+	courier  Courier
 	slots    chan struct{} // shared with the other uploads
 	to       crypto.PublicKey
 	source   Source
@@ -220,7 +220,7 @@ func (u *upload) sendNext(ctx context.Context) error {
 	u.inFlight++
 	u.waiters.Go(func() {
 		r := partResult{index: index}
-		sent, err := u.link.SendPart(ctx, u.to, content, o)
+		sent, err := u.courier.SendPart(ctx, u.to, content, o)
 		close(queued)
 		if index == 0 && o.Until != Handed {
 			free() // its receipt may come only after all other parts
@@ -273,7 +273,8 @@ func (u *upload) remind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sent, err := u.link.SendPart(ctx, u.to, offer, PartOptions{IDPrefix: u.idPrefix(0), Quiet: true, Until: Read, After: u.queued})
+	options := PartOptions{IDPrefix: u.idPrefix(0), Quiet: true, Until: Read, After: u.queued}
+	sent, err := u.courier.SendPart(ctx, u.to, offer, options)
 	if err != nil {
 		return err
 	}

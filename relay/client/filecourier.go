@@ -10,13 +10,16 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
-// A fileLink implements transfer.Link with a sender.
-type fileLink struct{ s *sender }
+// A fileCourier implements transfer.Courier with a sender.
+type fileCourier struct{ s *sender }
 
 var partStatus = [...]Status{transfer.Handed: Handed, transfer.Stored: Stored, transfer.Read: Read}
 
-func (l fileLink) SendPart(ctx context.Context, to crypto.PublicKey, part crypto.Content, o transfer.PartOptions) (transfer.Sent, error) {
-	m, err := l.s.prepare(ctx, to, Content{Content: part}, sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until], quiet: o.Quiet})
+func (c fileCourier) SendPart(ctx context.Context, to crypto.PublicKey, part crypto.Content, o transfer.PartOptions) (
+	transfer.Sent, error,
+) {
+	options := sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until], quiet: o.Quiet}
+	m, err := c.s.prepare(ctx, to, Content{Content: part}, options)
 	if o.After != nil {
 		<-o.After // the call before this one returns when ctx is done
 	}
@@ -24,19 +27,19 @@ func (l fileLink) SendPart(ctx context.Context, to crypto.PublicKey, part crypto
 		return nil, err
 	}
 	m.Transient, m.StoreFirst = true, o.StoreFirst
-	return sentMessage{l.s, m}, l.s.out.Enqueue(ctx, m)
+	return sentMessage{c.s, m}, c.s.out.Enqueue(ctx, m)
 }
 
-func (l fileLink) SendControl(ctx context.Context, to transfer.Peer, control crypto.Content) (transfer.Sent, error) {
-	m, err := l.s.sendControl(ctx, to, randomID(), control)
-	return sentMessage{l.s, m}, err
+func (c fileCourier) SendControl(ctx context.Context, to transfer.Peer, control crypto.Content) (transfer.Sent, error) {
+	m, err := c.s.sendControl(ctx, to, randomID(), control)
+	return sentMessage{c.s, m}, err
 }
 
-func (l fileLink) SendDiscarded(to transfer.Peer, id [16]byte) {
-	_, _ = l.s.sendNotice(to, notice{id: id})
+func (c fileCourier) SendDiscarded(to transfer.Peer, id [16]byte) {
+	_, _ = c.s.sendNotice(to, notice{id: id})
 }
 
-func (l fileLink) IsLegacyRecipient(err error) bool { return errors.Is(err, ErrLegacyRecipient) }
+func (c fileCourier) IsLegacyRecipient(err error) bool { return errors.Is(err, ErrLegacyRecipient) }
 
 // A sentMessage implements transfer.Sent.
 type sentMessage struct {
