@@ -26,7 +26,7 @@ const (
 	// MaxChannelPayload is the size of the largest payload of a channel frame.
 	MaxChannelPayload = 64 << 10
 
-	// minChannelBody makes the payload as long as older relays require of any SEALED frame.
+	// minChannelBody makes the payload at least as long as that of any other SEALED frame.
 	minChannelBody = 7
 )
 

@@ -20,8 +20,7 @@ const (
 	// extended in the background, within that time.
 	extendFirst = time.Hour
 
-	// extendInterval is the time between passes. It is well below the lifetime of the entries that older nodes of a
-	// cluster still write.
+	// extendInterval is the time between passes.
 	extendInterval = 24 * time.Hour
 )
 

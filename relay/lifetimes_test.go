@@ -58,7 +58,7 @@ func TestFailingExtension(t *testing.T) {
 		assert.EqualValues(t, 1, store.passes.Load())
 
 		time.Sleep(24 * time.Hour)
-		assert.EqualValues(t, 2, store.passes.Load(), "earlier nodes of a cluster may have written more")
+		assert.EqualValues(t, 2, store.passes.Load(), "a pass a day")
 	})
 }
 

@@ -19,8 +19,7 @@ const reloadTimeout = 30 * time.Second
 
 // A reloadQuestion is a survey that has the other nodes reload.
 type reloadQuestion struct {
-	Version int
-	Reload  *cluster.NodeID // the node that asks
+	Reload *cluster.NodeID // the node that asks
 }
 
 type reloadAnswer struct {
@@ -100,7 +99,7 @@ func (r *reloader) elsewhere() (errs []error) {
 	ctx, cancel := context.WithTimeout(r.server.ctx, reloadTimeout)
 	defer cancel()
 	self := r.server.ClusterStats().Node
-	question, _ := json.Marshal(reloadQuestion{Version: 1, Reload: &self}) // all its fields can be encoded
+	question, _ := json.Marshal(reloadQuestion{Reload: &self}) // all its fields can be encoded
 	answers, err := r.server.Survey(ctx, question)
 	if err != nil {
 		return []error{fmt.Errorf("relay: cannot ask the other nodes to reload: %w; try again", err)}
@@ -129,7 +128,7 @@ func (e *clusterEvents) Reload() error {
 // AnswerReload implements clustered.Server.
 func (e *clusterEvents) AnswerReload(encoded []byte) []byte {
 	var q reloadQuestion
-	if json.Unmarshal(encoded, &q) != nil || q.Version != 1 || q.Reload == nil {
+	if json.Unmarshal(encoded, &q) != nil || q.Reload == nil {
 		return nil
 	}
 	answer := reloadAnswer{Reloaded: true}

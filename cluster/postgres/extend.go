@@ -22,8 +22,7 @@ const selectDue = `
 	SELECT inbox, seq, header, CASE WHEN get_byte(inbox, 0) = $4 THEN substring(data FOR $5) END
 	FROM entries WHERE due > $1 AND due < $2 AND due < 9223372036854775807 ORDER BY due FETCH FIRST ($3) ROWS WITH TIES`
 
-// Extend implements [expiry.Extender]. It begins with the entries that expire first, because nodes that run an
-// earlier release keep purging expired entries meanwhile.
+// Extend implements [expiry.Extender]. It begins with the entries that expire first.
 func (st store) Extend(ctx context.Context, letters, logs bool, before time.Time) error {
 	db, s := st.db, st.db.session()
 	for after, count := int64(math.MinInt64), 0; ; {

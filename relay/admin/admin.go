@@ -56,16 +56,9 @@ func New(c Config) *Admin {
 	return a
 }
 
-// The versions are part of the protocol between nodes, as are the JSON forms of question and answer. A
-// question has the lowest version that it needs, and a node does not answer one that it does not know.
-const (
-	firstVersion  = 1
-	permitVersion = 2 // a Target may have a Subject or TokenID
-)
-
-// A question is what is asked of each node. One of its pointers is set.
+// A question is what is asked of each node. One of its pointers is set. The JSON forms of question and answer
+// are part of the protocol between nodes.
 type question struct {
-	Version  int
 	Sessions *SessionQuery `json:",omitempty"`
 	Kick     *kickOrder    `json:",omitempty"`
 	Counters *struct{}     `json:",omitempty"`
@@ -81,10 +74,6 @@ type answer struct {
 
 // ask returns the answers of all nodes in their order, and the nodes that gave none.
 func (a *Admin) ask(ctx context.Context, q question) (answers []answer, silent []cluster.NodeID, err error) {
-	q.Version = firstVersion
-	if q.Sessions != nil && q.Sessions.Target.isOfPermit() || q.Kick != nil && q.Kick.Target.isOfPermit() {
-		q.Version = permitVersion
-	}
 	if a.srv.Cluster == nil {
 		return []answer{*a.answer(q)}, nil, nil
 	}
@@ -111,7 +100,6 @@ func (a *Admin) ask(ctx context.Context, q question) (answers []answer, silent [
 // answer returns this node's result, or nil if it does not understand the question.
 func (a *Admin) answer(q question) *answer {
 	switch {
-	case q.Version < firstVersion || q.Version > permitVersion:
 	case q.Sessions != nil:
 		return a.localSessions(*q.Sessions)
 	case q.Kick != nil:

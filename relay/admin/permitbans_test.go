@@ -80,24 +80,6 @@ func TestPublicRelayHasNoSubjects(t *testing.T) {
 	assert.ErrorContains(t, err, "not private")
 }
 
-// An older node ignores the new fields of a Target, so it must not be able to answer.
-func TestOlderNodeIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		db := clustertest.New()
-		a, old := start(t, &relay.Server{Authenticate: admitAll, Cluster: db.Node()}), start(t, &relay.Server{Cluster: db.Node()})
-		old.srv.AnswerSurveys(func(question []byte) []byte {
-			if strings.Contains(string(question), `"Version":1`) {
-				return []byte("{}")
-			}
-			return nil
-		})
-		a.ban(name("eve"))
-		result, err := a.Ban(t.Context(), admin.Target{Subject: "eve"}, 0)
-		require.NoError(t, err)
-		assert.Len(t, result.Kicked.Silent, 1)
-	})
-}
-
 // A flakyState cannot read the bans while it is failing.
 type flakyState struct {
 	inbox.State

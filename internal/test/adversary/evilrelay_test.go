@@ -176,7 +176,7 @@ func TestUselessRelays(t *testing.T) {
 		"says nothing":   func(_ *evil, c transport.Conn) { _, _, _ = c.Read() },
 		"closes at once": func(*evil, transport.Conn) {},
 		"never confirms": func(e *evil, c transport.Conn) {
-			_ = put(c, (&frame.Brep{Type: frame.TypeHandshake, Sender: testenv.NumberedIdentity(evilRelay).Public(), Payload: make([]byte, 32)}).Append(nil))
+			_ = put(c, (&frame.Brep{Type: frame.TypeHandshake, Sender: testenv.NumberedIdentity(evilRelay).Public(), Payload: numbered[:]}).Append(nil))
 			for {
 				if _, _, err := c.Read(); err != nil {
 					return

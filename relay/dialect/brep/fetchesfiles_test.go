@@ -62,7 +62,7 @@ func TestFetchesFilesLastsAsLongAsItsCard(t *testing.T) {
 		second, _ := card(t, id, 2, 0, time.Hour)
 		value := append(encodeTime(second.NotAfter()), second.Bytes()...)
 		require.NoError(t, state.Put(t.Context(), cardsBucket, string(key[:]), value))
-		require.Equal(t, gives(second), alice.ask(get(key)), "an older node has replaced the card")
+		require.Equal(t, gives(second), alice.ask(get(key)), "the mark names another card")
 
 		require.Equal(t, cardPut, alice.ask(putFetching(second)))
 		time.Sleep(time.Hour + 2*time.Second)

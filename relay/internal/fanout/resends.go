@@ -19,7 +19,7 @@ import (
 //	version 1 | { digest 8 }...
 //
 // with the oldest digest first. The history is kept apart from the value's record, because it outlives a cleared
-// value, and because the nodes of release 0536fc56 must still be able to load the values.
+// value.
 const (
 	historyBucket  = "retained-ids-v1"
 	historyVersion = 1

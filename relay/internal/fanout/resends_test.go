@@ -6,11 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/internal/tasks"
 	"github.com/sotto-relay/sotto/relay/msg"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 func loadTopics(t *testing.T, state inbox.State) *Topics {
@@ -33,7 +34,7 @@ func retainedText(topics *Topics, topic string) string {
 	return string(v.data)
 }
 
-// Release 0536fc56 has stored values without a history, and must be able to read the values that are stored now.
+// Release 0536fc56 has stored values without a history.
 func TestValueOfReleaseGetsHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		state := inbox.NewMemoryState(nil)

@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
-	"github.com/stretchr/testify/require"
 )
 
 // A chessPlayer is a session that can be pinged, and has asked for a game of chess.
@@ -65,7 +66,6 @@ func TestLateAnswerPingsTheOpponent(t *testing.T) {
 	})
 }
 
-// Rows that release 0536fc56 has written look like the rows of sessions that cannot be pinged.
 func TestPlayerWithoutPingsIsMatchedAtOnce(t *testing.T) {
 	everywhere(t, func(r *rig) {
 		alice := r.node().login("alice")

@@ -215,7 +215,7 @@ func TestNoticesInACluster(t *testing.T) {
 		synctest.Wait()
 		member := b.secondaryLogPeer(groupMember).listen()
 
-		// A node of an earlier release announces only the roster's address.
+		// The notices follow from the announcement of the roster's address alone.
 		second := signRoster(groupOwner, firstRoster, nil)
 		storeUnannounced(t, a.server.Inbox, second)
 		a.announce(rosterLog)
