@@ -12,7 +12,7 @@ import (
 // it; the functions are then called concurrently.
 type AcceptorConfig struct {
 	Identity *crypto.Identity // the relay's; required
-	Rand     io.Reader        // of challenges and nonces; nil: crypto/rand. Its failure is an error
+	Rand     io.Reader        // Rand makes challenges and nonces. If nil, crypto/rand is used.
 	Features uint32           // sent in confirmations
 
 	// AllowSecondary grants a secondary session to v2 clients that ask for one.

@@ -11,7 +11,7 @@ import (
 // while Clients use it.
 type ClientConfig struct {
 	Identity *crypto.Identity // required
-	Rand     io.Reader        // of nonces; nil: crypto/rand. Its failure is an error
+	Rand     io.Reader        // Rand makes nonces. If nil, crypto/rand is used.
 
 	// Expect is the key that the relay must have, pinned or seen before (see [Expect]). Nil accepts any.
 	// If Expect is set, v1 is never used.

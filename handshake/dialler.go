@@ -11,7 +11,7 @@ import (
 // another relay. It must not change while Diallers use it.
 type DiallerConfig struct {
 	Identity *crypto.Identity // the relay's; required
-	Rand     io.Reader        // of challenges and nonces; nil: crypto/rand. Its failure is an error
+	Rand     io.Reader        // Rand makes challenges and nonces. If nil, crypto/rand is used.
 	Features uint32           // sent in the confirmation
 
 	// Expect is the key that the other relay must have, pinned or seen before

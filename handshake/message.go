@@ -97,7 +97,7 @@ type exchange struct {
 	challenge challenge
 	nonce     [nonceSize]byte
 	client    crypto.PublicKey // who answers
-	role      Role             // of client
+	role      Role             // role is the client's role.
 }
 
 // newExchange begins the answer to a challenge.

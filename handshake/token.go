@@ -41,7 +41,7 @@ func (x *exchange) tokenContext(key []byte) []byte {
 // A tokenRequest is the relay's state while it waits for a client's token.
 type tokenRequest struct {
 	exchange *exchange
-	flags    uint8 // of the client's answer
+	flags    uint8 // flags are the login options in the client's answer.
 	key      hpke.PrivateKey
 }
 

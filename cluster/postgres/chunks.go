@@ -37,7 +37,7 @@ func appendChunks(chunks []string, from cluster.NodeID, event int, payload []byt
 
 // An assembler turns notifications into events. It ignores those that are malformed or out of place.
 type assembler struct {
-	header  chunkHeader // of the chunk that continues payload
+	header  chunkHeader // header is the header that the next chunk of payload must have.
 	payload []byte
 }
 

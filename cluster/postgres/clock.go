@@ -13,7 +13,7 @@ const maxClockOffset = time.Hour
 // A clockReading is the server's time at one moment.
 type clockReading struct {
 	server time.Time
-	taken  time.Time // with a monotonic reading, so that a later jump of the node's clock shows at once
+	taken  time.Time // taken has a monotonic reading, so a later jump of the node's clock shows at once.
 }
 
 // readClock asks for the server's time, and logs when the clocks begin or cease to disagree.

@@ -17,7 +17,7 @@ import (
 
 const (
 	minServerVersion      = 15
-	defaultConnectTimeout = 5 * time.Second // for each host; the URL's connect_timeout overrides it
+	defaultConnectTimeout = 5 * time.Second // It applies to each host, unless the URL has connect_timeout.
 )
 
 // settings are applied to every connection, whatever the defaults of the role or the database are.

@@ -110,7 +110,7 @@ func (o *Options) withDefaults() (Options, error) {
 
 // A DB is one node's access to a schema. It is safe for concurrent use.
 type DB struct {
-	o      Options // with defaults
+	o      Options // o has the defaults filled in.
 	config *pgxpool.Config
 
 	current  atomic.Pointer[session]
@@ -130,7 +130,7 @@ type DB struct {
 
 	purged      purgeCursor
 	clock       atomic.Pointer[clockReading] // renewed by each Purge
-	clockWasOff atomic.Bool                  // as last logged
+	clockWasOff atomic.Bool                  // clockWasOff is the state that was logged last.
 
 	inboxUsage, stateUsage usage
 	stopMonitor            chan struct{}

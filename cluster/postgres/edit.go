@@ -211,7 +211,7 @@ func queueDeletes(b *pgx.Batch, deletes []*edit, freed *int64) {
 		seq   int64
 	}
 	var keys [][]byte
-	var firsts, lasts []int64 // of runs of consecutive numbers, each of which takes one lookup
+	var firsts, lasts []int64 // They bound runs of consecutive numbers. Each run takes one lookup.
 	owners := make(map[entryKey]*edit)
 	for _, e := range deletes {
 		key := string(e.inbox)

@@ -36,7 +36,7 @@ func (db *DB) Import(ctx context.Context, from Source) (entries, items int, err 
 	if err != nil {
 		return 0, 0, fmt.Errorf("postgres: %w", err)
 	}
-	defer func() { _ = conn.Close(ctx) }() // which rolls back an open transaction
+	defer func() { _ = conn.Close(ctx) }() // Closing rolls back an open transaction.
 	if err := db.awaitStandby(ctx, conn); err != nil {
 		return 0, 0, fmt.Errorf("postgres: %w", err)
 	}

@@ -18,7 +18,7 @@ import (
 type member struct {
 	db       *DB
 	s        *session
-	prefix   string // of the channels' names, and itself the channel of the bus
+	prefix   string // prefix begins the names of all channels, and is the name of the bus's channel.
 	listener *listener
 	sets     *sets
 

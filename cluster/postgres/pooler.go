@@ -30,7 +30,7 @@ type poolerCheck struct {
 	lasting bool
 
 	mu     sync.Mutex
-	passed map[string]time.Time // by the pooler's address
+	passed map[string]time.Time // passed has the time of the last successful check for each pooler's address.
 }
 
 // poolerProbes is the number of connections with which a pooler is tested, one after the other. One

@@ -21,7 +21,7 @@ const (
 	maxPageRows     = 1024
 	pageBytesPerRow = 2 << 10
 
-	maxReadBytes = 8 << 20 // for all pages of a batch
+	maxReadBytes = 8 << 20 // This limits all pages of a batch together.
 )
 
 // A page is a queued read of one recipient's entries.

@@ -35,7 +35,7 @@ var reconnectBackoff = retry.Backoff{Min: 20 * time.Millisecond, Max: time.Secon
 type session struct {
 	node    cluster.NodeID // 0 outside a cluster
 	pool    *pgxpool.Pool
-	timeout time.Duration // for one transaction
+	timeout time.Duration // timeout limits one transaction.
 
 	ctx    context.Context // ends when the session fails; the cause wraps cluster.ErrUnavailable
 	cancel context.CancelCauseFunc

@@ -15,7 +15,7 @@ import (
 type sets struct {
 	db      *DB
 	s       *session
-	channel string // for events
+	channel string // channel is where events are published.
 
 	reads   queue[*setCall]
 	updates [2]queue[*setCall] // one batch can proceed while the other waits for a lock
@@ -23,9 +23,9 @@ type sets struct {
 
 type setCall struct {
 	set    cluster.Set
-	lock   int64                                         // for an update
-	change func([]cluster.Row, time.Time) cluster.Change // for an update
-	rows   []cluster.Row                                 // the result of a read
+	lock   int64 // Only an update has lock and change.
+	change func([]cluster.Row, time.Time) cluster.Change
+	rows   []cluster.Row // the result of a read
 }
 
 func newSets(db *DB, s *session, channel string) *sets {

@@ -32,7 +32,7 @@ func (s *session) dialer(dial pgconn.DialFunc) pgconn.DialFunc {
 // A socket is a network connection of a session.
 type socket struct {
 	net.Conn
-	addr string // as it was dialed
+	addr string // addr is the address that was dialed.
 	stop func() bool
 }
 

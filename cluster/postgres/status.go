@@ -11,7 +11,7 @@ import (
 
 // Status describes a cluster at one moment.
 type Status struct {
-	Nodes []NodeStatus // in the order in which they joined
+	Nodes []NodeStatus // Nodes are in the order in which they joined.
 
 	// Messages and Bytes are the totals of the inbox, as in inbox.Store.
 	Messages int

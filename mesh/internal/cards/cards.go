@@ -83,7 +83,7 @@ type Exchange struct {
 	copies     *Copies
 	lookups    map[uint64]*lookup
 	lastNumber uint64
-	broadcasts *rate.Limiter // for lookups that ask every linked relay
+	broadcasts *rate.Limiter // broadcasts limits the lookups that ask every linked relay.
 }
 
 // A lookup collects the answers to one CARD_QUERY.

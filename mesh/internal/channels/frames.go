@@ -13,7 +13,7 @@ const (
 	querySize = 8 + 32 + 16 + 1
 
 	flagOpen  = 1 << 0 // the lookup is for an OPEN
-	flagHolds = 1 << 1 // in an answer: the relay has the endpoint
+	flagHolds = 1 << 1 // An answer sets flagHolds if the relay has the endpoint.
 )
 
 // A query is the payload of ENDPOINT_QUERY, which ENDPOINT_ANSWER repeats.

@@ -49,7 +49,7 @@ type Config struct {
 	Self    crypto.PublicKey
 	Exec    *serial.Executor
 	Network Network
-	Budget  *rate.Limiter // for lookups
+	Budget  *rate.Limiter // Budget limits the rate of lookups.
 
 	// Bound reports whether a session of this relay holds an endpoint.
 	Bound func(relay.Address, relay.Endpoint) bool
@@ -80,7 +80,7 @@ type Router struct {
 
 	lookups    map[lookupKey]*lookup
 	lastNumber uint64
-	heldBytes  int // of all lookups
+	heldBytes  int // heldBytes is the size of the frames that all lookups hold.
 }
 
 // New returns a Router without links.

@@ -16,7 +16,7 @@ type arrivals struct {
 }
 
 type arrival struct {
-	sum     uint64        // of the first frame; frames with another sum are not its duplicates
+	sum     uint64        // sum identifies the first frame. A frame with another sum is no duplicate.
 	receipt frame.Receipt // the latest; its Status is 0 while the outcome is pending
 	leased  bool          // it has been sent to another relay since, and may come back
 }

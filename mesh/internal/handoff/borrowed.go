@@ -31,7 +31,7 @@ type Borrowed struct {
 type loan struct {
 	key    deliveryKey
 	link   *peering.Link
-	number uint64 // on the link
+	number uint64 // number is the entry's number on the link.
 	since  time.Time
 }
 

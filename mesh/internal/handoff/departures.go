@@ -21,13 +21,13 @@ type departures struct {
 	cfg      *Config
 	sent     *ttlcache.Cache[messageKey, *departure]
 	finished *ttlcache.Cache[deliveryKey, struct{}] // the last receipt has been passed on
-	unrouted *rate.Limiter                          // for receipts of messages that are not in sent
+	unrouted *rate.Limiter                          // unrouted limits the receipts for messages that are not in sent.
 }
 
 type departure struct {
 	relay     crypto.PublicKey
 	recipient crypto.PublicKey
-	status    frame.ReceiptStatus // that the sender knows of
+	status    frame.ReceiptStatus // status is the latest status that the sender knows.
 	asDurable bool                // see peering.LinkInfo
 }
 

@@ -31,7 +31,7 @@ type Inbound struct {
 	fetcher  *Fetcher
 	barriers barriers
 	borrowed *Borrowed
-	accepted time.Time // of the next entry, or zero
+	accepted time.Time // accepted is when a relay first accepted the next entry, or zero.
 }
 
 // HandleMessage handles a message for a client of this relay. msg is the encoding of f.

@@ -128,10 +128,10 @@ type Leases struct {
 // A lease is an entry that has been sent and awaits DONE.
 type lease struct {
 	transfer *transfer
-	number   uint64 // on the link
-	seq      uint64 // in the inbox
+	number   uint64 // number is the entry's number on the link.
+	seq      uint64 // seq is its number in the inbox.
 	size     int
-	arrives  time.Time // at the other relay, at the latest
+	arrives  time.Time // arrives is the latest time at which it should reach the other relay.
 }
 
 // NewLeases returns the state for a new link.

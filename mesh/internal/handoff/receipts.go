@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	routeTTL = 30 * 24 * time.Hour // for a message that stays unread
+	routeTTL = 30 * 24 * time.Hour // The route of a message that stays unread is kept for this long.
 
 	// Receipts for relays without a link.
 	maxUnsentRelays   = 64
-	maxUnsentReceipts = 1024 // for each
+	maxUnsentReceipts = 1024 // This many receipts can wait for each relay.
 
 	// inDoubtTime is for how long before the end of a link its receipts may have been lost. A silent link ends sooner.
 	inDoubtTime = 90 * time.Second
@@ -56,7 +56,7 @@ type findFunc func(client crypto.PublicKey, found func(relay crypto.PublicKey, n
 // one, which might be the honest one.
 type receiptRoute struct {
 	id      relay.ID
-	entryID relay.ID // as which the inbox may report the message
+	entryID relay.ID // entryID is the ID under which the inbox may report the message.
 	relays  []crypto.PublicKey
 }
 
@@ -137,7 +137,7 @@ func (rr *ReceiptRoutes) Send(r Receipt, now time.Time) {
 // A Receipt is a later receipt for a message whose sender may be at another relay.
 type Receipt struct {
 	linkframe.LinkReceipt
-	recipient crypto.PublicKey // of the message
+	recipient crypto.PublicKey // recipient is the message's recipient.
 }
 
 // ReceiptOf converts a notice. ok is false if it is not one that other relays are sent.

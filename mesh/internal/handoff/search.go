@@ -18,12 +18,12 @@ const (
 	// harm. maxStrandableBytes is the limit if they cannot.
 	MaxMovableBytes    = 1 << 20
 	maxStrandableBytes = 32 << 20
-	maxWaitingBytes    = 64 << 20 // for all clients
+	maxWaitingBytes    = 64 << 20 // This limits the waiting messages of all clients together.
 
-	connectTimeout = 20 * time.Second // for dialling and the handshake
+	connectTimeout = 20 * time.Second // Dialling and the handshake may take this long.
 	drainTimeout   = 2 * peering.ReceiptTimeout
-	relinkGrace    = 5 * time.Second // for a lost link to come back, or its clients to move
-	attachGrace    = 2 * time.Second // for a client that has logged in to attach
+	relinkGrace    = 5 * time.Second // A lost link has this long to come back, or its clients to move.
+	attachGrace    = 2 * time.Second // A client that has logged in has this long to attach.
 )
 
 // A search holds the messages for one client, in order, until there is a way for them. It
@@ -42,9 +42,9 @@ type search struct {
 	unqueried bool      // a message was stored that no query has covered yet
 	graceEnds time.Time // messages that would be stranded are not stored before this time
 
-	deadline    time.Time       // while connecting or draining
-	target      locate.Location // while connecting
-	draining    *Outbound       // while draining
+	deadline    time.Time       // deadline ends the phases connecting and draining.
+	target      locate.Location // target is the relay that is being dialled.
+	draining    *Outbound       // draining is the link whose receipts are awaited.
 	cancelPause func()
 }
 

@@ -50,10 +50,10 @@ type transfer struct {
 	running    bool      // there is a goroutine
 	stopped    bool
 	unanswered map[*lease]struct{}
-	bytes      int      // of unanswered
+	bytes      int      // bytes is the size of the unanswered entries.
 	done       []uint64 // entries to delete from the inbox
 
-	attempts map[uint64]int // by entry; owned by the goroutine
+	attempts map[uint64]int // attempts counts the attempts of each entry. Only the goroutine uses it.
 }
 
 func newTransfer(ld *Lender, ls *Leases, client crypto.PublicKey, previous *transfer) *transfer {

@@ -20,8 +20,8 @@ type item struct {
 	queried bool // the linked relays were queried for its recipient after it came
 
 	// Set while it is in a window.
-	position  uint64    // in the order of sending
-	arrives   time.Time // at the other relay, at the latest
+	position  uint64    // position is the message's place in the order of sending.
+	arrives   time.Time // arrives is the latest time at which it should reach the other relay.
 	overtaken time.Time // when a later message got its receipt; zero if none has
 }
 
@@ -31,7 +31,7 @@ func isSealed(data []byte) bool { return frame.Type(data[frame.BrepTypeOffset]) 
 
 // A window holds the messages that were sent over a link and await a receipt, oldest first.
 type window struct {
-	traffic *peering.Traffic // of the link
+	traffic *peering.Traffic // traffic is the link's traffic.
 	items   []*item
 	index   map[messageKey]*item
 	bytes   int

@@ -82,7 +82,7 @@ func DecodeClientKey(b []byte) (key [32]byte, err error) {
 // A Place is one answer to where a client is.
 type Place struct {
 	Attachment Attachment
-	Address    string // of the relay; UTF-8, at most 255 bytes, possibly empty
+	Address    string // Address is the relay's address in up to 255 bytes of UTF-8. It may be empty.
 }
 
 // An At is the payload of AT. No places: the client is not known.
@@ -174,7 +174,7 @@ func DecodeFetch(b []byte) (Fetch, error) {
 // A Claim is the payload of CLAIM: the wish for the mail of a client that has no attachment.
 type Claim struct {
 	Client [32]byte
-	First  bool // since the client logged in, so earlier entries that are unanswered have been dropped
+	First  bool // First marks the first claim after a login. The unanswered entries of earlier claims have been dropped.
 }
 
 // Append appends the encoded payload to dst and returns the extended slice.
@@ -199,8 +199,8 @@ func DecodeClaim(b []byte) (Claim, error) {
 // An Entry is the payload of ENTRY: a message from an inbox.
 type Entry struct {
 	Number  uint64    // stands for it on this link, in DONE
-	Expires time.Time // to the millisecond; zero: never
-	Frame   []byte    // as a relay link carries it; not checked
+	Expires time.Time // Expires is exact to the millisecond. Zero means never.
+	Frame   []byte    // Frame has the form that a link carries, and is not checked.
 }
 
 const entryHead = 8 + 8
@@ -268,7 +268,7 @@ func DecodeEntryNumber(b []byte) (entry uint64, rest []byte, err error) {
 
 // A LinkReceipt is the payload of RECEIPT between relays.
 type LinkReceipt struct {
-	Sender [32]byte // of the message that it is about
+	Sender [32]byte // Sender is the sender of the message that the receipt is about.
 	frame.Receipt
 }
 

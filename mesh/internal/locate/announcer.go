@@ -42,7 +42,7 @@ type Announcer struct {
 	members Members
 	sources []source
 
-	version uint64             // of members, when the last round began
+	version uint64             // version is the version that members had when the last round began.
 	failed  bool               // an announcement could not be sent
 	pending []crypto.PublicKey // clients left in this round
 }

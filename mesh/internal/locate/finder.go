@@ -66,9 +66,9 @@ type lookup struct {
 	requester Requester
 	phase     phase
 	asked     relaySet    // relays whose answers are outstanding
-	deadline  time.Time   // of the phase
+	deadline  time.Time   // deadline ends the current phase.
 	delayedAt time.Time   // when our own data was last seen ahead of the query
-	best      *Attachment // that the owners have shown so far
+	best      *Attachment // best is the best attachment that the owners have shown so far.
 }
 
 type phase uint8

@@ -104,7 +104,7 @@ func (p *Presence) remove(client crypto.PublicKey) {
 	p.cfg.Fetcher.Cancel(client)
 }
 
-// fetch has a client's mail fetched from a holder, if the client is here.
+// fetch asks the relay that holds a client's mail to send it, if the client is connected here.
 func (p *Presence) fetch(client, holder crypto.PublicKey, now time.Time) {
 	if a := p.Get(client); a != nil {
 		p.cfg.Fetcher.Fetch(a, holder, now)

@@ -27,7 +27,7 @@ type Registry struct {
 
 	self    crypto.PublicKey
 	clients map[crypto.PublicKey]*registration
-	records int                      // from other relays
+	records int                      // records counts the records that other relays have sent.
 	byRelay map[crypto.PublicKey]int // the same, for each relay
 }
 

@@ -20,7 +20,7 @@ const (
 	// MaxBackoff is the longest delay between two attempts to dial a relay.
 	MaxBackoff = 2 * time.Minute
 
-	maxQueuedFrames = 256 // for one relay that is being dialled
+	maxQueuedFrames = 256 // This many frames can wait for one relay that is being dialled.
 
 	// Dials per second to relays for which there is a frame.
 	demandRate  = 20
@@ -224,7 +224,7 @@ func (d *Dialer) dialByKey(p Peer) (keyKnown, self bool) {
 		if key = d.dir.verifiedAt(p.Address); key == nil {
 			return false, false
 		}
-		d.dir.add(*key, p.Address, Configured, d.admission.self, now) // as it was before a restart
+		d.dir.add(*key, p.Address, Configured, d.admission.self, now) // A restart has reduced its trust to Verified.
 	}
 	if d.links.Get(*key) == nil {
 		d.Dial(*key, false, now)

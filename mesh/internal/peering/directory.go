@@ -20,10 +20,10 @@ type Trust uint8
 
 // Levels of trust, in ascending order.
 const (
-	Suggested  Trust = iota // by another relay
-	Advertised              // by the relay itself, over a link
+	Suggested  Trust = iota // Another relay has named the address.
+	Advertised              // The relay itself has named it, over a link.
 	Verified                // we dialled the address and found the relay there
-	Configured              // by the operator; never evicted, and stored as Verified
+	Configured              // The operator has named it. It is never evicted, and is stored as Verified.
 )
 
 const (
@@ -38,7 +38,7 @@ type Directory struct {
 	capacity int
 
 	relays      map[crypto.PublicKey]*entry
-	keys        []crypto.PublicKey       // of relays, unordered
+	keys        []crypto.PublicKey       // keys has the keys of all relays, in no order.
 	bySuggester map[crypto.PublicKey]int // number of suggested entries
 	byHost      map[string]int           // the same, by host and port
 	version     uint64                   // grows when a relay is added or removed
@@ -49,10 +49,10 @@ type entry struct {
 	key       crypto.PublicKey
 	address   string
 	trust     Trust
-	suggester crypto.PublicKey // if trust is Suggested
+	suggester crypto.PublicKey // suggester is set if trust is Suggested.
 	seen      time.Time
 	stale     bool // the relay has long been unreachable at this address
-	index     int  // in Directory.keys
+	index     int  // index is the entry's place in Directory.keys.
 }
 
 // NewDirectory returns an empty directory for the relay with the given key.

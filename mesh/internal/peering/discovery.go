@@ -18,8 +18,8 @@ const (
 	DiscoveryRate  = 2
 	DiscoveryBurst = 10
 
-	maxHints       = 64 // that wait to be dialled
-	hintsPerClient = 4  // in hintPeriod
+	maxHints       = 64 // This many hints can wait to be dialled.
+	hintsPerClient = 4  // A client may give this many hints in each hintPeriod.
 	hintPeriod     = time.Hour
 )
 

@@ -25,7 +25,7 @@ type history struct {
 }
 
 type record struct {
-	failures    int       // of dialling, since the last link
+	failures    int       // failures counts the failed attempts to dial since the last link.
 	notBefore   time.Time // the end of the backoff
 	penalty     float64
 	bannedUntil time.Time

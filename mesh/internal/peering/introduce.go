@@ -56,7 +56,7 @@ type Introducer struct {
 
 // introducerState is what an Introducer keeps for each link.
 type introducerState struct {
-	ip      netip.Addr // of the other end, if it has one
+	ip      netip.Addr // ip is the other end's IP address, if it has one.
 	greeted bool       // the other relay has sent INTRODUCE
 	port    uint16
 }

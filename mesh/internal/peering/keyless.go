@@ -13,7 +13,7 @@ import (
 type keylessPeers map[string]*keylessPeer
 
 type keylessPeer struct {
-	presented crypto.PublicKey // at the last attempt; zero if none
+	presented crypto.PublicKey // presented is the key that the peer presented at the last attempt, or zero.
 	redial    chan struct{}    // cuts the backoff short
 }
 

@@ -46,9 +46,9 @@ type Conn interface {
 
 // LinkInfo describes a link. It does not change.
 type LinkInfo struct {
-	Self, Key crypto.PublicKey // of this relay and the other one
+	Self, Key crypto.PublicKey // Self is this relay's key, and Key the other's.
 	Since     time.Time
-	Dialled   bool // by this relay
+	Dialled   bool // Dialled is set if this relay has dialled.
 	OnDemand  bool // it is closed when it is no longer used
 
 	// AsDurable is set unless this relay's inbox survives a crash and the other's does not. Only
@@ -75,7 +75,7 @@ type Link struct {
 	heard      atomic.Int64 // when data last came, in nanoseconds since 1970
 
 	lastUsed  time.Time
-	peerLimit int  // from LINK_LIMIT; zero if none has come
+	peerLimit int  // peerLimit is the value of the other relay's LINK_LIMIT, or zero.
 	retired   bool // another link with the same relay has taken over
 	closing   bool
 	closed    bool

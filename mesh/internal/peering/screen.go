@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	rejectTime     = time.Hour // for which a wrong or dead address is not learned again
+	rejectTime     = time.Hour // A wrong or dead address is not learned again for this long.
 	ownAddressTime = 24 * time.Hour
 )
 

@@ -24,7 +24,7 @@ type common struct {
 
 	// What the state store keeps.
 	blocks, contacts                       *keyLists
-	lists                                  *mirror.Loader // of blocks and contacts
+	lists                                  *mirror.Loader // lists loads the blocks and the contacts.
 	cards, storedFiles, v2Keys, legacyKeys table
 	lastingCards, fetchesFiles             table
 	stateShare                             fairshare.Guard

@@ -115,7 +115,7 @@ func (Dialect) Limits() relay.DialectLimits {
 		InboxSenderBytes: 32 << 20,
 		InboxTTL:         7 * 24 * time.Hour,
 
-		PublicationRecipients: 1_000, // as many as one source may connect
+		PublicationRecipients: 1_000, // One source may connect this many clients.
 	}
 }
 

@@ -9,7 +9,7 @@ import "github.com/sotto-relay/sotto/frame"
 // leaves the ring, so forgetting a message does not touch the index.
 type history struct {
 	entries     []entry  // the length is a power of two, at most 1<<15
-	details     []detail // of the same length, or nil while all of them would be zero
+	details     []detail // details has one item for each entry. It is nil while all would be zero.
 	chains      []chain  // by hash
 	first, next uint16   // the numbers of the oldest message and of the next one
 

@@ -25,10 +25,10 @@ type keyLists struct {
 	bucket      string
 	maxOne      int   // entries in one list
 	maxAll      int   // and in all of them
-	errListFull error // for maxOne
+	errListFull error // errListFull refuses an entry beyond maxOne.
 
 	share fairshare.Guard
-	count atomic.Int64 // of all entries, so that nobody takes the lock while there are none
+	count atomic.Int64 // count is the number of all entries. While it is zero, nobody takes the lock.
 
 	mu  sync.RWMutex
 	all map[listing]struct{}

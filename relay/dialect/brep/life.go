@@ -26,7 +26,7 @@ type life struct {
 	read int64 // Port.Progress at the last look
 
 	position int64 // the bytes queued so far; unlike their sum, it does not fall when some are dropped
-	sum      int64 // of the bytes written and waiting, when position was updated
+	sum      int64 // sum is the number of bytes that were written or waiting when position was updated.
 	marks    deadline.Marks
 	grewAt   time.Time // when position last grew
 	marking  bool      // the timer of mark is running

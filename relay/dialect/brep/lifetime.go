@@ -18,8 +18,8 @@ var errLifetime = &relay.Refusal{Code: relay.CodeMalformed, Reason: "the payload
 // A nil *lifetime sets no limit.
 type lifetime struct {
 	id      relay.ID
-	next    time.Duration // for the next frame, if it has that id
-	current time.Duration // for the frame that is being received
+	next    time.Duration // next applies to the next frame, if that has the same id.
+	current time.Duration // current applies to the frame that is being received.
 }
 
 // lifetime returns nil until the peer sends LIFETIME.

@@ -33,14 +33,14 @@ type memory struct {
 	tick atomic.Uint32 // the number of sweeps so far, which is cheaper to read than the clock
 
 	mu       sync.Mutex // taken after sent.mu
-	number   uint32     // of the last session
+	number   uint32     // number is the number that the latest session was given.
 	senders  map[crypto.PublicKey]*sent
-	places   int  // of all senders
+	places   int  // places counts the places of all senders.
 	sweeping bool // a sweep is due, as it is whenever places are in use
 
 	// Each sender with places is in one of these lists of *sent.
-	gone      list.List     // in the order in which they disconnected
-	connected [16]list.List // by the logarithm of their places
+	gone      list.List     // gone lists the disconnected senders, in the order in which they left.
+	connected [16]list.List // connected lists the other senders, by the logarithm of their places.
 }
 
 // An account is a sender's standing in the memory, and guarded by its lock.

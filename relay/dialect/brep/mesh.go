@@ -59,7 +59,7 @@ func (s *session) authenticateRelay(ctx context.Context, answer *frame.Brep, pee
 	if !s.acceptor.Done() {
 		return nil
 	}
-	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common) // asked about what comes from there
+	s.common = s.port.Shared(relay.RealmBrep, s.newCommon).(*common) // The core asks it about the other relay's messages.
 	if err := s.loadLists(ctx); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ type optionalParts struct {
 	records  *recordListener
 	lifetime *lifetime
 	unwatch  func()   // ends what linkedServers began
-	device   [16]byte // for which the session holds back pushes, or zero
+	device   [16]byte // device is the device whose pushes the session holds back, or zero.
 }
 
 // parts may be called only during Receive.

@@ -38,17 +38,17 @@ type sent struct {
 	mu      sync.Mutex // held by the callers of all methods but expire and keepTurn
 	history history
 	open    []openTurn // oldest first
-	failing uint8      // for how many more sweeps followsFailure has to search
+	failing uint8      // failing is the number of further sweeps for which followsFailure has to search.
 }
 
 // An outcome is what a receipt says of a message. The zero value stands for a
 // message that is still on its way.
 type outcome struct {
 	status frame.ReceiptStatus
-	flags  uint8 // of the first receipt
+	flags  uint8 // flags are the flags of the first receipt.
 	code   relay.Code
-	reason string // if empty, the name of the code is sent
-	proof  *proof // of ReceiptAcknowledged
+	reason string // If reason is empty, the name of the code is sent.
+	proof  *proof // proof belongs to the status ReceiptAcknowledged.
 }
 
 // A proof is a recipient's signature or token, which nobody has verified.

@@ -28,11 +28,11 @@ type session struct {
 	form        uint8
 	options     uint8           // the flags of the client's answer in the handshake
 	heard       bool            // a frame has arrived; see life
-	restriction restriction     // of a session that a pass has admitted
-	number      uint32          // in the memory; zero in a legacy session
+	restriction restriction     // restriction limits a session that a pass has admitted.
+	number      uint32          // number names the session in the memory. It is zero in a legacy session.
 	life        *life           // nil unless the relay sends PINGs
 	keepalive   *keepalive      // nil without Dialect.Keepalive
-	sent        *sent           // by the peer, before; nil in a legacy session
+	sent        *sent           // sent remembers the peer's recent messages. It is nil in a legacy session.
 	msg         relay.Message   // the one that is being sent, so that none is allocated
 	secondary   *secondaryState // nil unless this is a secondary or standby session
 }

@@ -75,6 +75,6 @@ func mayBeAboutGroups(m *relay.Message) bool {
 		return false
 	}
 	_, sealed, ok := decodeSealedFrame(m.Data)
-	isForIdentity := sealed.KeyID == [8]byte{} // as signals, requests to join and controls are
+	isForIdentity := sealed.KeyID == [8]byte{} // Signals, requests to join and controls are sealed like that.
 	return ok && (isForIdentity || wire.IsQuiet(m.ID) || bytes.HasPrefix(m.ID[:], []byte(roster.Marker)))
 }

@@ -64,7 +64,7 @@ func (t *table) trim(ctx context.Context, state relay.State) error {
 	if excess <= 0 {
 		return nil
 	}
-	newest := times[excess-1] // of those to remove
+	newest := times[excess-1] // This is the time of the newest item that is removed.
 	for it, err := range state.Range(ctx, t.bucket, "") {
 		if err != nil {
 			return err

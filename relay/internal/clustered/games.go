@@ -28,9 +28,9 @@ type Games struct {
 type player struct {
 	session  *Session
 	game     msg.Address
-	id       uint64       // of its row
+	id       uint64       // id is the ID of the player's row.
 	told     bool         // it has had its NoticeWaiting
-	opponent *msg.Address // if it was matched before that
+	opponent *msg.Address // opponent is set if the player was matched before it was told that it waits.
 	pinged   bool         // it was pinged, and has not answered yet
 }
 

@@ -19,9 +19,9 @@ type Live struct {
 type use uint64
 
 const (
-	useCopy        use = iota // for the sessions that do not consume the inbox
-	useSecondaries            // for the secondary sessions only
-	useConsumer               // for the consumer
+	useCopy        use = iota // The sessions that do not consume the inbox get the message.
+	useSecondaries            // Only the secondary sessions get it.
+	useConsumer               // The consumer gets it.
 )
 
 func newLive(e *env, locations *Locations) *Live {

@@ -18,7 +18,7 @@ type login struct {
 	id        uint64
 	secondary bool
 	standby   standby.Rank
-	device    [16]byte // for which it holds back pushes, or zero
+	device    [16]byte // device is the device whose pushes the session holds back, or zero.
 
 	delivery.Standing
 	opened    int64 // no later than the start of its connection

@@ -135,7 +135,7 @@ type post struct {
 	sender  *Sender
 	origin  *delivery.Origin
 	message msg.Message
-	logins  logins // of the recipient, at the time of the put
+	logins  logins // logins are the recipient's logins at the time of the put.
 }
 
 func (p *post) cost() int { return len(p.message.Data) + putOverhead }

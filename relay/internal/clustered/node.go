@@ -117,8 +117,8 @@ type Node struct {
 
 	config  Config
 	repeats *repeats
-	parts   atomic.Pointer[Parts] // of the latest membership; nil before the first
-	joinErr atomic.Pointer[error] // of the latest attempt that has failed
+	parts   atomic.Pointer[Parts] // parts belong to the latest membership, and are nil before the first.
+	joinErr atomic.Pointer[error] // joinErr is the error of the latest failed attempt to join.
 	ctx     context.Context       // ends with Stop
 	cancel  context.CancelFunc
 	stopped chan struct{}

@@ -18,12 +18,12 @@ const (
 // they have a receipt. Every node receives all publications, so each keeps its own list, also from one
 // membership to the next. It is safe for concurrent use.
 type repeats struct {
-	realm msg.Realm // of those clients
+	realm msg.Realm // realm is the realm of native clients.
 	seed  maphash.Seed
 
 	mu                sync.Mutex
 	current, previous map[uint64]struct{}
-	began             time.Time // of current
+	began             time.Time // began is when current was started.
 }
 
 func newRepeats(realm msg.Realm) *repeats { return &repeats{realm: realm, seed: maphash.MakeSeed()} }

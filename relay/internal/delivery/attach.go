@@ -55,7 +55,7 @@ type Claim struct {
 	Reject, Share, Secondary, Unproven bool
 
 	Standby standby.Rank // requires Secondary
-	Peer    pool.Peer    // for standby.Working
+	Peer    pool.Peer    // Peer is required for standby.Working.
 
 	// Granted means that the servers which share the inbox have decided the claim. The session then replaces no other
 	// session. Unless Consumes is set, it gets only copies until it is promoted. Unless Works is set, a worker gets

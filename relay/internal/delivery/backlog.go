@@ -15,7 +15,7 @@ type backlogReader struct {
 	recipient  *recipient
 	session    *Session
 	entries    *sendq.Entries
-	progress   <-chan struct{} // of the session's queue
+	progress   <-chan struct{} // progress is signaled when the session's queue makes progress.
 	generation uint64
 	confirm    confirmation
 	next       uint64 // the first entry that has not been read

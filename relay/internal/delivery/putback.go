@@ -39,7 +39,7 @@ func (rc *recipient) storeCopies(s *Session, take func() []sendq.Leftover) {
 	}
 	if len(copies) > 0 && rc.hasInbox() {
 		rc.flow.inFlight += len(copies)
-		rc.ensureReader() // which deletes the copies that are acknowledged after all
+		rc.ensureReader() // The reader deletes the copies that are acknowledged after all.
 	}
 	rc.mu.Unlock()
 	if rc.hasInbox() {

@@ -17,7 +17,7 @@ type recipient struct {
 	router  *Router
 	addr    msg.Address
 	refs    int32       // guarded by the table
-	removed atomic.Bool // from the table, to which it never returns
+	removed atomic.Bool // removed is set when it has left the table, to which it never returns.
 
 	// order is held for reading while a new message is put into the inbox, and for writing while
 	// older ones return there from a queue.

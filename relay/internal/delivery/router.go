@@ -52,7 +52,7 @@ import (
 
 // Config holds what a Router depends on.
 type Config struct {
-	Context context.Context // for calls of the stores
+	Context context.Context // Context is used for calls of the stores.
 	Inbox   inbox.Store     // may be nil
 	State   inbox.State     // passed to replacers
 	Remote  func() Remote   // returns nil if there is none
@@ -81,7 +81,7 @@ type Config struct {
 	// called once the message has been stored for the first time. Neither may block. The source of the sender may be unknown.
 	Storing func(e *inbox.Entry, source netip.Prefix) (stored func(seq uint64))
 
-	LogRealm msg.Realm // if not zero, its entries are no messages, and expire unnoticed
+	LogRealm msg.Realm // If LogRealm is not zero, its entries are not messages, and expire unnoticed.
 
 	// See relay.Limits.
 	WindowMessages   int
@@ -135,7 +135,7 @@ type Origin struct {
 	Flusher *sendq.Flusher // flushes the queues that the message is pushed to
 	Quota   *Quota
 
-	last *recipient // of the previous message, since the next one often has the same
+	last *recipient // last is the previous message's recipient, which the next one often has too.
 }
 
 // A Sender learns what became of its messages. Its methods are called from any goroutine.

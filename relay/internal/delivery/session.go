@@ -36,8 +36,8 @@ type Session struct {
 	flusher *sendq.Flusher
 
 	recipient    atomic.Pointer[recipient]
-	formerReader atomic.Pointer[backlogReader] // of the address that the session has left
-	readerDone   atomic.Pointer[chan struct{}] // of its newest reader, if the inbox is shared
+	formerReader atomic.Pointer[backlogReader] // formerReader reads the inbox of the address that the session has left.
+	readerDone   atomic.Pointer[chan struct{}] // readerDone belongs to the session's newest reader, if the inbox is shared.
 	worker       atomic.Pointer[pool.Worker]
 	standing     standing // guarded by the recipient's lock
 

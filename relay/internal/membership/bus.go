@@ -26,7 +26,7 @@ type Traffic struct {
 
 // An Incoming is a record that has been received. It is valid only during the call of its handler.
 type Incoming struct {
-	Decoder // of its Body
+	Decoder // The Decoder reads the record's Body.
 	Data    []byte
 	Own     bool           // this node sent it
 	Local   any            // Record.Local, if Own is set

@@ -66,7 +66,7 @@ func (m *Membership) Run() {
 	var leaving sync.WaitGroup
 	leaving.Go(func() {
 		<-m.tasks.Closed()
-		m.config.Member.Leave() // which also interrupts Receive
+		m.config.Member.Leave() // Leaving also interrupts Receive.
 	})
 	for m.Err() == nil {
 		if event, err := m.config.Member.Receive(); err != nil {

@@ -21,7 +21,7 @@ type batch struct {
 	writes  []cluster.Write
 	locals  []any               // one for each record
 	unique  map[string]struct{} // the encodings of the records that were added with once
-	cost    int                 // in the outbox's window
+	cost    int                 // cost is what the batch takes of the outbox's window.
 }
 
 // An outbox sends records in order. Those that arrive during one send are combined for the next. It

@@ -20,7 +20,7 @@ type Watches struct {
 type watch struct {
 	apply   func(item inbox.Item, deleted bool)
 	loading bool
-	missed  []change // while loading
+	missed  []change // missed has the changes that have arrived while the bucket was loading.
 }
 
 type change struct {
