@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 )
 
@@ -53,10 +54,10 @@ var (
 
 // cardError turns the reason for which a contact's card was rejected into a *CardError. It returns
 // other errors unchanged.
-func cardError(contact crypto.PublicKey, err error, clock *skew) error {
+func cardError(contact crypto.PublicKey, err error, clock *connection.Skew) error {
 	switch {
 	case errors.Is(err, ErrCardTime), err == ErrCardExpired:
-		return &CardError{contact, clock.explain(err)}
+		return &CardError{contact, clock.Explain(err)}
 	case e2ee.IsCardError(err):
 		return &CardError{contact, err}
 	}

@@ -12,7 +12,7 @@ import (
 // that describe the relay, and calls [Client.PublishCard] before handing the result out.
 func (c *Client) Pairing() crypto.Pairing {
 	p := crypto.Pairing{Key: c.cfg.Identity.Public()}
-	if card, _ := c.cards.keys.Current(); card != nil {
+	if card, _ := c.keys.Current(); card != nil {
 		p.Card = card.Serial()
 	}
 	return p
@@ -24,10 +24,10 @@ func (c *Client) Pairing() crypto.Pairing {
 // contact who relies on Pairing gets a [*CardError]. With Config.SharedIdentity, success also means
 // that the identity's other devices can get the keys of the valid cards in the Store. After [ErrTemporary], call it again.
 func (c *Client) PublishCard(ctx context.Context) error {
-	if err := c.cards.keys.Issue(ctx); err != nil {
+	if err := c.keys.Issue(ctx); err != nil {
 		return fmt.Errorf("client: cannot issue a card: %w", err)
 	}
-	return c.cards.publish(ctx)
+	return c.cards.Publish(ctx)
 }
 
 // Pair records that p.Key has a card with a serial of at least p.Card. From then on, sealing a
@@ -52,5 +52,12 @@ func (c *Client) Forget(ctx context.Context, contact crypto.PublicKey) error {
 // a contact fail with [ErrLegacyRecipient]; give its X25519 key in Config.Contacts, or send with [Signed]. The answer
 // comes from the relays and cannot be verified, so ask the user before you send without encryption because of it.
 func (c *Client) IsLegacy(ctx context.Context, contact crypto.PublicKey) (bool, error) {
-	return c.cards.directory.isLegacy(ctx, contact)
+	return c.directory.IsLegacy(ctx, contact)
+}
+
+// IsUnknown reports whether the relay, and those linked with it, have neither a card of a contact nor a record of it as a
+// user of handshake v1. The key may then be mistyped, or its owner uses another relay, has not connected yet, or has been
+// forgotten. The answer comes from the relays and cannot be verified. It is always false at a relay with only handshake v1.
+func (c *Client) IsUnknown(ctx context.Context, contact crypto.PublicKey) (bool, error) {
+	return c.directory.IsUnknown(ctx, contact)
 }

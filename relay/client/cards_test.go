@@ -194,7 +194,7 @@ func TestSilentRelay(t *testing.T) {
 			_, err = c.Send(t.Context(), testenv.NumberedIdentity(2).Public(), Text("x"), NoWait())
 			require.NoError(t, err)
 		}
-		require.Equal(t, patience, time.Since(start), "once")
+		require.Equal(t, 10*time.Second, time.Since(start), "once")
 		synctest.Wait()
 		require.Equal(t, []byte{3, 3, 3}, suites)
 	})
@@ -246,7 +246,7 @@ func TestEvilRelay(t *testing.T) {
 				r.limits.Dialects = map[string]relay.DialectLimits{"brep": {InboxTTL: 7 * day}}
 				b := r.start().client(bob, nil)
 				synctest.Wait()
-				real, _ := b.cards.keys.Current()
+				real, _ := b.keys.Current()
 				answer := func() func([]byte) []byte {
 					if o.answer == nil {
 						return always(newCard(t, bob, real.Serial(), time.Now(), day).Bytes())
@@ -319,7 +319,7 @@ func TestCardWithheldWhileValid(t *testing.T) {
 			c.Trace = &Trace{Card: func(_ crypto.PublicKey, err error) { told = append(told, err) }}
 		})
 		send(t, a, bob, "seen")
-		card, _ := b.cards.keys.Current()
+		card, _ := b.keys.Current()
 		require.NoError(t, b.Close())
 		p.answer(func([]byte) []byte { return nil })
 		send(t, a, bob, "no need to ask")

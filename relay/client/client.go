@@ -10,11 +10,16 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
+	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
@@ -31,6 +36,7 @@ type Client struct {
 	letterOpener
 
 	cfg    Config
+	mode   mode.Mode
 	logger *slog.Logger // unlike that of cfg, it also takes the reason why the Client has ended
 	life   *lifetime
 	done   chan struct{} // closed when all goroutines have ended
@@ -50,13 +56,20 @@ type Client struct {
 	saved       *savedFiles
 	turns       fileTurns
 
-	keeper    *reconnector
-	cards     *cardPublisher
+	keeper    *connection.Keeper
+	keys      *e2ee.Keyring
+	cards     *cards.Publisher
+	directory *cards.Directory
+	former    *cards.Former
+	receipts  *receiptHandler
 	sender    *sender
 	publisher *publisher
 	receiver  *receiver
 	consumer  *consumer
 	groups    *groupParts
+
+	// warnOfMemory logs, at most once, that the relay is not durable.
+	warnOfMemory func()
 }
 
 // These let packages such as channel and push reach into a Client. The aliases keep the embedded fields
@@ -93,7 +106,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		return c, nil
 	}
 	select {
-	case <-c.keeper.online:
+	case <-c.keeper.Online:
 		c.awaitReady(ctx)
 		c.awaitSharing(ctx)
 		return c, nil
@@ -102,17 +115,17 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 		return nil, c.Err()
 	case <-ctx.Done():
 		c.closeNow()
-		return nil, c.keeper.loginError(ctx.Err())
+		return nil, c.keeper.LoginError(ctx.Err())
 	}
 }
 
 // awaitReady waits briefly for what follows the first login.
 func (c *Client) awaitReady(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, cardPatience)
+	ctx, cancel := context.WithTimeout(ctx, cards.Patience)
 	defer cancel()
 	_, _ = c.connections.Await(ctx) // waits for the capabilities
-	c.cards.awaitFirst(ctx, c.life)
-	if c.cfg.Store == nil && !c.cfg.Secondary {
+	c.cards.AwaitFirst(ctx, c.life)
+	if c.cfg.Store == nil && !c.mode.IsSecondary() {
 		c.groups.driver.CatchUp(ctx)
 	}
 }
@@ -123,13 +136,13 @@ const sharingPatience = 2 * time.Minute
 // awaitSharing waits until the identity's other devices can get the keys in the Store. A failure does not fail New: this
 // device can open the waiting letters itself, and reading them may be what makes room at the relay.
 func (c *Client) awaitSharing(ctx context.Context) {
-	if c.cfg.Secondary {
+	if c.mode.IsSecondary() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sharingPatience)
 	defer cancel()
 	share := func(ctx context.Context) error {
-		return c.cfg.retryPolicy().Do(ctx, new(retry.Outage), nil, func() error { return c.cards.former.share(ctx) })
+		return c.cfg.retryPolicy().Do(ctx, new(retry.Outage), nil, func() error { return c.former.Share(ctx) })
 	}
 	if err := c.whileRunning(ctx, share); err != nil {
 		c.cfg.Logger.Warn("client: other devices may be unable to open waiting letters until PublishCard has succeeded",
@@ -139,7 +152,8 @@ func (c *Client) awaitSharing(ctx context.Context) {
 
 // newClient builds a Client from its parts and restores its state. It does not connect.
 func newClient(ctx context.Context, config Config) (_ *Client, err error) {
-	c := &Client{cfg: config, life: newLifetime(ctx), done: make(chan struct{}), requests: request.NewTable()}
+	c := &Client{cfg: config, mode: config.mode(), life: newLifetime(ctx), done: make(chan struct{})}
+	c.requests = request.NewTable()
 	cfg := &c.cfg
 	c.logger = cfg.Logger
 	cfg.Logger = slog.New(endFilter{cfg.Logger.Handler(), c.life})
@@ -149,8 +163,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	parts := &extension.Parts{
 		Identity: cfg.Identity, Endpoints: c.channels, Connections: c.connections, Logger: cfg.Logger, Drop: c.count.drop,
 	}
-	parts.Standby = cfg.Standby
-	parts.Pool = cfg.Pool
+	parts.Mode = c.mode
 	parts.Work = &c.work
 	parts.Retry = cfg.retryPolicy()
 	parts.RetryQueued = cfg.queuedRetryPolicy()
@@ -160,7 +173,10 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 	c.sharedParts = extension.Hold(parts)
 	c.out = newOutbox(cfg, &c.work.Queue, c.channels.InUse, c.requests.Online)
 	c.subs = subscription.NewSet(c.requests, cfg.Visible)
-	c.keeper = newReconnector(cfg, c.out)
+	c.warnOfMemory = sync.OnceFunc(func() {
+		cfg.Logger.Warn("client: Config.Durable is set, but the relay's inbox is in memory, so letters stay in the Store " +
+			"until they are read; start the relay without --memory, or give it a durable store")
+	})
 	defer func() {
 		if err != nil {
 			c.end(err)
@@ -180,59 +196,63 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 			return nil, err
 		}
 	}
-	if cfg.Store != nil || cfg.Standby {
+	if cfg.Store != nil || c.mode.StandsBy() {
 		parts.Device, err = s.OpenDevice(ctx)
 		if err != nil {
 			return nil, err
 		}
 	}
-	if c.keeper.connector.stored, err = openTrust(ctx, cfg, s); err != nil {
+	if c.keeper, err = newKeeper(ctx, c, s); err != nil {
 		return nil, err
 	}
-	directory := &cardDirectory{requests: c.requests, out: c.out, traffic: c.keeper.connector.traffic}
-	directory.lookups = make(map[crypto.PublicKey]*cardLookup)
-	keys, sealer, err := openKeys(ctx, cfg, s, directory)
+	c.directory = cards.NewDirectory(c.requests, c.keeper.Traffic, c.out.BytesInFlight)
+	keys, sealer, err := openKeys(ctx, cfg, c.mode, s, c.directory)
 	if err != nil {
 		return nil, err
 	}
+	c.keys = keys
 
 	c.records, err = openRecords(ctx, c, s)
 	if err != nil {
 		return nil, err
 	}
-	former := &formerCards{cfg: cfg, keys: keys, records: c.records, requests: c.requests}
-	former.load()
-	c.cards = newCardPublisher(cfg, keys, former, directory, &c.keeper.skew)
+	cardsCfg := &cards.Config{
+		Identity: cfg.Identity, Mode: c.mode, Keys: keys, Directory: c.directory, Records: c.records, Requests: c.requests,
+		Skew: c.keeper.Skew, Now: cfg.Now, Logger: cfg.Logger, IsTemporary: isTemporary, Backoff: groupdriver.Backoff,
+	}
+	c.former = cards.NewFormer(cardsCfg)
+	c.cards = cards.NewPublisher(cardsCfg, c.former)
+	c.receipts = &receiptHandler{cfg: cfg, out: c.out, subs: c.subs, keys: sealer.LetterKeys}
 	c.sender = &sender{
-		cfg: cfg, life: c.life, out: c.out, sealer: sealer, skew: &c.keeper.skew,
-		directory: directory, requests: c.requests, attempted: c.keeper.attempted,
+		cfg: cfg, mode: c.mode, life: c.life, out: c.out, sealer: sealer, skew: c.keeper.Skew,
+		directory: c.directory, requests: c.requests, attempted: c.keeper.Attempted,
 	}
 	parts.Ask = c.sender.ask
 	parts.IsFailure = endsHandle
 	c.publisher = &publisher{identity: cfg.Identity, out: c.out, sends: &c.work.Sends}
-	if c.groups, err = openGroups(ctx, c, s, keys); err != nil {
+	if c.groups, err = openGroups(ctx, c, s); err != nil {
 		return nil, err
 	}
 	parts.Rosters, parts.Request = c.groups.driver.Logs(), c.requests.Do
 	c.letterOpener = extension.NewOpener(func(f *frame.Brep) *Letter { return openPushed(cfg, keys, f) })
 	driver := c.groups.driver
 	in := inbound.New(inbound.Config{
-		Seen: c.seen, Handlers: &c.work.Handlers, Now: cfg.Now, Logger: cfg.Logger, IsWorker: cfg.Pool,
+		Seen: c.seen, Handlers: &c.work.Handlers, Now: cfg.Now, Logger: cfg.Logger, IsWorker: c.mode.IsWorker(),
 		ExpectsOthers: func() bool { return cfg.Files.accepts() || driver.ExpectsKeys() },
 	})
 	c.saved = newSavedFiles(cfg.Logger)
 	c.files = transfer.New(c.life, fileCourier{c.sender}, cfg.Files.toTransfer(c.saved), cfg.Logger)
 	notices := &noticeWorker{
-		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, cards: c.cards, files: c.files,
-		connections: c.connections, work: make(chan struct{}, 1),
+		cfg: cfg, life: c.life, in: in, count: c.count, out: c.out, sender: c.sender, keys: keys, cards: c.cards,
+		files: c.files, connections: c.connections, work: make(chan struct{}, 1),
 	}
 	c.consumer = &consumer{in: in, count: c.count, notices: notices, logger: cfg.Logger, maxAttempts: defaultMaxAttempts}
-	if cfg.Pool {
+	if c.mode.IsWorker() {
 		c.consumer.worker = &poolWorker{in: in}
 	}
 	c.receiver = &receiver{
-		cfg: cfg, keys: keys, contacts: sealer.Contacts, in: in, count: c.count, groups: c.groups, files: c.files, notices: notices,
-		worker: c.consumer.worker, former: formerWait{cards: former},
+		cfg: cfg, mode: c.mode, keys: keys, contacts: sealer.Contacts, in: in, count: c.count,
+		groups: c.groups, files: c.files, notices: notices, worker: c.consumer.worker, former: cards.FormerWait{Former: c.former},
 	}
 	if cfg.Store != nil {
 		if err := c.files.Restore(ctx, s); err != nil {
@@ -245,7 +265,7 @@ func newClient(ctx context.Context, config Config) (_ *Client, err error) {
 // run runs the Client's goroutines until it ends.
 func (c *Client) run() {
 	var background sync.WaitGroup
-	background.Go(func() { c.cards.keys.Run(c.life) })
+	background.Go(func() { c.keys.Run(c.life) })
 	background.Go(func() { c.sender.sealer.Contacts.Prune(c.life) })
 	background.Go(c.files.Run)
 	background.Go(c.records.Run)
@@ -261,17 +281,7 @@ func (c *Client) run() {
 		extension.PartsOf(c).Appends.Close()
 		close(c.done)
 	}()
-	c.end(c.keeper.run(c.life, session{
-		out: c.out, requests: c.requests, subs: c.subs, channels: c.channels, connections: c.connections,
-		files: c.files, cards: c.cards,
-		device:  extension.PartsOf(c).Device,
-		records: c.records, receiver: c.receiver,
-		receipts: &receiptHandler{cfg: &c.cfg, out: c.out, subs: c.subs, keys: c.sender.sealer.LetterKeys},
-		warnOfMemory: sync.OnceFunc(func() {
-			c.cfg.Logger.Warn("client: Config.Durable is set, but the relay's inbox is in memory, so letters stay in the Store " +
-				"until they are read; start the relay without --memory, or give it a durable store")
-		}),
-	}))
+	c.end(c.keeper.Run(c.life, c.serve))
 }
 
 // Key returns the public key of the Client's identity, to which others send.

@@ -49,10 +49,3 @@ func TestVeryWrongClockIsNamed(t *testing.T) {
 		})
 	}
 }
-
-func TestSlowAnswerIsNoSkew(t *testing.T) {
-	var s skew
-	now := time.Now()
-	s.measure(now, now.Add(time.Second), now.Add(time.Hour))
-	require.Zero(t, s.ahead())
-}

@@ -63,7 +63,7 @@ func (c *Client) awaitUnstored() {
 // it. Other workers would then get the jobs again, and could not recognize them as repeats.
 func (c *Client) leavePool(ctx context.Context) {
 	conn := c.connections.Current()
-	if !c.cfg.Pool || conn == nil {
+	if !c.mode.IsWorker() || conn == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, closePatience)

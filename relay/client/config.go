@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -328,17 +329,12 @@ func (c Config) withDefaults() Config {
 	if c.Contacts == nil {
 		c.Contacts = func(crypto.PublicKey) (crypto.X25519Key, bool) { return crypto.X25519Key{}, false }
 	}
-	if c.Encrypted == nil {
-		c.Encrypted = usesTLS
-	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	c.SharedIdentity = c.SharedIdentity || c.Pool
-	c.Standby = c.Standby || c.SharedIdentity && !c.Secondary
 	orDefault(&c.BackoffMin, 500*time.Millisecond)
 	orDefault(&c.BackoffMax, 30*time.Second)
 	orDefault(&c.PendingMessages, 256)
@@ -350,10 +346,19 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// readsLetters reports whether the application gets letters while the session is the primary one.
-func (c *Config) readsLetters() bool { return !c.Secondary && !c.GroupsOnly }
-
-func (c *Config) backoff() retry.Backoff { return retry.Backoff{Min: c.BackoffMin, Max: c.BackoffMax} }
+// mode combines the fields that decide the Client's role. Other code reads the result, because some fields imply others.
+func (c *Config) mode() mode.Mode {
+	m := mode.Mode{Shared: c.SharedIdentity || c.Pool, GroupsOnly: c.GroupsOnly}
+	switch {
+	case c.Pool:
+		m.Login = mode.Worker
+	case c.Secondary:
+		m.Login = mode.Secondary
+	case c.Standby, c.SharedIdentity:
+		m.Login = mode.Standby
+	}
+	return m
+}
 
 func (c *Config) retryPolicy() retry.Policy {
 	return retry.Policy{Timeout: cmp.Or(c.RetryTimeout, 2*time.Minute), IsTemporary: isTemporary}

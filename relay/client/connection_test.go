@@ -17,6 +17,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/transport"
@@ -295,7 +296,7 @@ func TestBackoff(t *testing.T) {
 	for attempt := range 100 {
 		seen := time.Duration(0)
 		for range 1000 {
-			d := (&Config{BackoffMin: time.Second, BackoffMax: time.Minute}).backoff().Delay(attempt)
+			d := retry.Backoff{Min: time.Second, Max: time.Minute}.Delay(attempt)
 			require.GreaterOrEqual(t, d, time.Duration(0))
 			seen = max(seen, d)
 		}

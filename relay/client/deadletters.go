@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -100,7 +101,7 @@ func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, err
 
 	limit := frame.BrepHeaderSize + maxPayload
 	if c.cfg.LargeLetters {
-		limit = maxIncoming
+		limit = connection.MaxIncoming
 	}
 	for len(dead.Data) < dead.Size && dead.Size <= limit {
 		page, err := c.listDead(ctx, dead.Seq, len(dead.Data))
@@ -118,7 +119,7 @@ func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, err
 		f.ID = l.ID
 		opened, _, err := openLetter(c.receiver.keys, &f, l.Time)
 		if errors.Is(err, crypto.ErrUnknownKey) && c.records.Refresh(ctx) == nil {
-			c.cards.former.load()
+			c.former.Load()
 			opened, _, err = openLetter(c.receiver.keys, &f, l.Time)
 		}
 		if err == nil && opened.Type <= crypto.File && c.cfg.admits(opened, false) {

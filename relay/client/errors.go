@@ -6,15 +6,12 @@ import (
 	"fmt"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
-	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // Errors returned by Send. It can also return a [*RefusedError], a [*CardError], the context's
@@ -32,7 +29,7 @@ var (
 
 	// ErrLegacySession means that the relay speaks only handshake v1, and so supports no
 	// sealed or ephemeral messages, publications or requests. Nothing was sent.
-	ErrLegacySession = errors.New("client: not possible with a relay that speaks handshake v1")
+	ErrLegacySession = request.ErrLegacySession
 
 	// ErrLegacyRecipient means that the recipient uses MERK-BREP, and so would never get a sealed message. Nothing
 	// was sent. The information comes from the relays and cannot be verified; see [Client.IsLegacy]. The Client
@@ -124,7 +121,9 @@ func (e *RefusedError) Error() string {
 }
 
 // Is lets [errors.Is] match the causes of a refusal, such as [ErrDenied].
-func (e *RefusedError) Is(target error) bool { return cause.Is(e.Code, e.Reason, target) }
+func (e *RefusedError) Is(target error) bool {
+	return target == request.Refusal(e.Code) || cause.Is(e.Code, e.Reason, target)
+}
 
 // The causes of a relay's refusals. [errors.Is] matches them in a [*RefusedError], and in the *brepconn.RelayError
 // that ends a Client or its login.
@@ -178,38 +177,9 @@ var limitAdvice = map[string]string{
 	"too many blocked keys":  "unblock one (the limit is 1,000)",
 }
 
-func isRefused(err error, code frame.Code) bool {
-	var r *RefusedError
-	return errors.As(err, &r) && r.Code == code
-}
+func isRefused(err error, code frame.Code) bool { return errors.Is(err, request.Refusal(code)) }
 
 // isTemporary reports whether err comes from a failure of the relay's store or hooks, or of the Client's Store.
 func isTemporary(err error) bool {
 	return isRefused(err, frame.CodeInternal) || isRefused(err, frame.CodeOverloaded) || errors.Is(err, store.ErrFailed)
-}
-
-// A trustError means that the relay's key cannot be looked up or recorded.
-type trustError struct{ err error }
-
-func (e *trustError) Error() string {
-	return "client: cannot read or record the relay's key: " + e.err.Error()
-}
-
-func (e *trustError) Unwrap() error { return e.err }
-
-// isPermanent says whether connecting again without a change is no use, or does
-// harm (spec native.md, "Codes").
-func isPermanent(err error) bool {
-	var (
-		byRelay *brepconn.RelayError
-		byUs    *handshake.Error
-		trust   *trustError
-	)
-	switch {
-	case errors.As(err, &byRelay):
-		return byRelay.Final()
-	case errors.As(err, &byUs): // a message that is none, or no randomness, may pass
-		return byUs.Code != frame.CodeMalformed && byUs.Code != frame.CodeInternal
-	}
-	return errors.As(err, &trust) || errors.Is(err, transport.ErrInvalidAddress) || err == cause.ErrNoPools
 }

@@ -148,7 +148,7 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 	}
 	quota := said.Limits.InboxSenderBytes
 	sealedSize := f.Size + f.Size/25 // padding and headers add less than 4 %
-	mayStore := (quota == 0 || sealedSize <= quota) && c.cards.directory.takesStoredFiles(ctx, to)
+	mayStore := (quota == 0 || sealedSize <= quota) && c.directory.TakesStoredFiles(ctx, to)
 	switch stored, err := c.sendFile(ctx, to, f, mayStore); {
 	case err != nil:
 		return Queued, err

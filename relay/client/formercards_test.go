@@ -20,6 +20,7 @@ import (
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/transport"
@@ -261,6 +262,6 @@ func TestNewWaitsForFormerCardsBehindABacklog(t *testing.T) {
 		took := time.Since(began)
 		require.NoError(t, c.Close())
 		require.Equal(t, text, next(t, r.client(alice, shared)).Text())
-		require.Greater(t, took, cardPatience, "the link must be slow enough")
+		require.Greater(t, took, cards.Patience, "the link must be slow enough")
 	})
 }

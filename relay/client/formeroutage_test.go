@@ -13,6 +13,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -72,7 +73,7 @@ func TestNewReturnsIfTheRelayNeverAnswersAboutRecords(t *testing.T) {
 		}
 		began := time.Now()
 		phone := r.client(yearsRecipient, allOf(r.phone, shared, func(c *Config) { c.Dial = dial }))
-		require.InDelta(t, sharingPatience, time.Since(began), float64(cardPatience))
+		require.InDelta(t, sharingPatience, time.Since(began), float64(cards.Patience))
 		require.Equal(t, "to the former card", next(t, phone).Text())
 	})
 }
@@ -116,7 +117,7 @@ func TestRunningDeviceGetsLettersWhoseKeyIsSharedLater(t *testing.T) {
 		require.Equal(t, "to the former card", next(t, laptop).Text())
 		time.Sleep(time.Hour)
 		require.Len(t, disconnected, 1)
-		require.Equal(t, errKeyArrived, <-disconnected)
+		require.Equal(t, cards.ErrKeyArrived, <-disconnected)
 	})
 }
 

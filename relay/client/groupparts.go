@@ -10,7 +10,8 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
-	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/extension"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
@@ -33,7 +34,7 @@ type groupParts struct {
 }
 
 // openGroups loads the stored groups. It needs the Client's sender, publisher and cards.
-func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyring) (*groupParts, error) {
+func openGroups(ctx context.Context, c *Client, s *store.Store) (*groupParts, error) {
 	stored, err := s.Groups()
 	if err != nil {
 		return nil, err
@@ -42,7 +43,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	if err != nil {
 		return nil, err
 	}
-	cards, err := s.LastingCards()
+	lasting, err := s.LastingCards()
 	if err != nil {
 		return nil, err
 	}
@@ -52,10 +53,10 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 	}
 	app, life := &c.cfg, c.life
 	cfg := &groupdriver.Config{
-		Life: life, Client: groupSender{c.sender, c.cards, c.keeper.role},
-		Identity: app.Identity, Secondary: app.Secondary, Shared: app.Standby && !app.GroupsOnly,
-		Logger: app.Logger, Now: app.Now, Attempted: c.keeper.attempted, HasStore: app.Store != nil,
-		Stored: stored, LastingCards: cards, Moves: moves, Keys: keys, Sealer: c.sender.sealer,
+		Life: life, Client: groupSender{c.sender, c.cards, c.keeper.Role},
+		Identity: app.Identity, Secondary: c.mode.IsSecondary(), Shared: c.mode.StandsBy() && !c.mode.GroupsOnly,
+		Logger: app.Logger, Now: app.Now, Attempted: c.keeper.Attempted, HasStore: app.Store != nil,
+		Stored: stored, LastingCards: lasting, Moves: moves, Keys: c.keys, Sealer: c.sender.sealer,
 		Connections: c.connections, Requests: c.requests, Subscriptions: c.subs, Records: c.records,
 		Drop: c.count.drop, IsTemporary: isTemporary, IsRefused: isRefused,
 	}
@@ -81,7 +82,7 @@ func openGroups(ctx context.Context, c *Client, s *store.Store, keys *e2ee.Keyri
 		Config: cfg, Driver: driver, Invitations: invitations, Window: inbound.WindowLetters,
 		Requested: func(r grouplinks.Request, admitted bool) { app.Trace.JoinRequest(JoinRequest(r), admitted) },
 	}
-	if !app.Secondary && !app.Pool {
+	if !c.mode.IsSecondary() && !c.mode.IsWorker() {
 		linksCfg.PassInbox = c.passInboxAsPrimary
 	}
 	links, err := grouplinks.New(ctx, linksCfg)
@@ -164,8 +165,8 @@ func (p *groupParts) retry(a *inbound.Arrival, failures int) {
 // groupSender implements groupdriver.Client.
 type groupSender struct {
 	sender *sender
-	cards  *cardPublisher
-	role   *roleState
+	cards  *cards.Publisher
+	role   *connection.RoleState
 }
 
 func (g groupSender) Send(ctx context.Context, l groupdriver.Outgoing) error {
@@ -186,19 +187,19 @@ func (g groupSender) SendToIdentity(ctx context.Context, l groupdriver.Outgoing)
 	}, err
 }
 
-func (g groupSender) AwaitCard(ctx context.Context) { g.cards.awaitFirst(ctx, g.sender.life) }
+func (g groupSender) AwaitCard(ctx context.Context) { g.cards.AwaitFirst(ctx, g.sender.life) }
 
 func (g groupSender) PrepareForKey(ctx context.Context) {
 	g.AwaitCard(ctx)
-	current, _ := g.role.get()
-	if current != rolePrimary || !g.cards.cfg.GroupsOnly {
+	current, _ := g.role.Get()
+	if current != connection.Primary || !g.sender.mode.GroupsOnly {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, cardPatience)
+	ctx, cancel := context.WithTimeout(ctx, cards.Patience)
 	defer cancel()
-	err := g.cards.makeReadable(ctx)
+	err := g.cards.MakeReadable(ctx)
 	if err != nil {
-		g.cards.cfg.Logger.Debug("client: cannot make sure that a group's key can be opened when it comes", "err", err)
+		g.sender.cfg.Logger.Debug("client: cannot make sure that a group's key can be opened when it comes", "err", err)
 	}
 }
 

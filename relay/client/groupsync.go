@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/grouplinks"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 )
@@ -60,8 +61,8 @@ func (c *Client) SyncInbox(ctx context.Context) error {
 		return errInboxNotPassed
 	}
 	// A program that ends now would otherwise never run for long enough to erase old keys.
-	c.cards.keys.Tend(ctx)
-	c.cards.former.prune(ctx)
+	c.keys.Tend(ctx)
+	c.former.Prune(ctx)
 	return c.pollUntil(ctx, func() bool { return c.files.IsIdle(ctx) && c.passNotices(ctx) && c.groupsAreIdle() })
 }
 
@@ -108,14 +109,14 @@ func (c *Client) recordGroups() {
 // syncLetters returns when the waiting letters have arrived, or go to another session.
 func (c *Client) syncLetters(ctx context.Context) error {
 	switch {
-	case c.cfg.Secondary:
+	case c.mode.IsSecondary():
 		return nil
-	case !c.cfg.Standby:
+	case !c.mode.StandsBy():
 		return c.awaitLetters(ctx)
 	}
 	for {
-		current, changed, err := c.keeper.role.await(ctx, c.life)
-		if err != nil || current != rolePrimary {
+		current, changed, err := c.awaitRole(ctx)
+		if err != nil || current != connection.Primary {
 			return err
 		}
 		during, cancel := untilClosed(ctx, changed)
@@ -131,10 +132,10 @@ func (c *Client) syncLetters(ctx context.Context) error {
 // passInboxAsPrimary implements grouplinks.Config.PassInbox.
 func (c *Client) passInboxAsPrimary(ctx context.Context) error {
 	err := c.syncLetters(ctx)
-	if err != nil || !c.cfg.Standby {
+	if err != nil || !c.mode.StandsBy() {
 		return err
 	}
-	if current, _ := c.keeper.role.get(); current != rolePrimary {
+	if current, _ := c.keeper.Role.Get(); current != connection.Primary {
 		return grouplinks.ErrNotPrimary
 	}
 	return nil

@@ -77,7 +77,7 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 	consumer := *c.consumer
 	switch {
 	case o.attempts == nil:
-	case !c.cfg.Pool:
+	case !c.mode.IsWorker():
 		return errors.New("client: MaxAttempts requires Config.Pool; otherwise check Letter.Attempt, and return ErrDiscarded")
 	case *o.attempts < 1:
 		return fmt.Errorf("client: invalid MaxAttempts(%d): it must be at least 1", *o.attempts)
@@ -88,12 +88,12 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 	if consumer.unwritten > 0 {
 		defer c.seen.Flush()
 	}
-	if c.cfg.Standby {
+	if c.mode.StandsBy() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel() // which releases the contexts of tenures
 	}
-	if c.cfg.Pool {
+	if c.mode.IsWorker() {
 		f = recovering(f)
 		context.AfterFunc(ctx, consumer.worker.want(max(o.workers, o.repeats)))
 	}
@@ -102,13 +102,13 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 		var running atomic.Int32
 		running.Add(1)
 		defer running.Add(-1)
-		if !c.cfg.Standby || tenure == nil {
+		if !c.mode.StandsBy() || tenure == nil {
 			return f(withHandlers(ctx, &running), l)
 		}
 		err := f(withHandlers(tenures.get(tenure), &running), l)
 		_, isRetry := errors.AsType[retryError](err)
-		isInterrupted := tenure.Err() != nil || c.cfg.Pool && ctx.Err() != nil
-		if isInterrupted && (endsHandle(err) || c.cfg.Pool && isRetry) {
+		isInterrupted := tenure.Err() != nil || c.mode.IsWorker() && ctx.Err() != nil
+		if isInterrupted && (endsHandle(err) || c.mode.IsWorker() && isRetry) {
 			return errTakenBack
 		}
 		return err

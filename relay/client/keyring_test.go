@@ -28,8 +28,8 @@ const (
 // renewCard makes a Client with a Store issue a new card.
 func renewCard(t *testing.T, c *Client) {
 	t.Helper()
-	current, _ := c.cards.keys.Current()
-	require.NoError(t, c.cards.keys.Supersede(t.Context(), newCard(t, c.cfg.Identity, current.Serial()+1, time.Now(), cardLife)))
+	current, _ := c.keys.Current()
+	require.NoError(t, c.keys.Supersede(t.Context(), newCard(t, c.cfg.Identity, current.Serial()+1, time.Now(), cardLife)))
 }
 
 // sealTo returns what somebody seals to a card.
@@ -58,21 +58,21 @@ func TestKeysErasedOnceTaken(t *testing.T) {
 			return n
 		}
 		require.Equal(t, 1, stored())
-		card, _ := b.cards.keys.Current()
+		card, _ := b.keys.Current()
 		from := testenv.NumberedIdentity(3)
 		letterKeys := crypto.NewLetterKeys(from, time.Now)
 		defer letterKeys.Close()
 		payload, signature, err := letterKeys.Seal(card, [16]byte{}, crypto.Content{})
 		require.NoError(t, err)
 		letter := &frame.Brep{Type: frame.TypeSealed, Sender: from.Public(), Signature: signature, Payload: payload}
-		_, err = b.cards.keys.Open(letter, time.Time{}) // so that its letter key is remembered
+		_, err = b.keys.Open(letter, time.Time{}) // so that its letter key is remembered
 		require.NoError(t, err)
 		r.stopFor(cardLife + e2ee.KeyRetention + day)
 		require.Equal(t, 3, stored())
 		r.start()
 		time.Sleep(10 * time.Minute)
 		require.Equal(t, 2, stored())
-		_, err = b.cards.keys.Open(letter, time.Time{})
+		_, err = b.keys.Open(letter, time.Time{})
 		require.ErrorIs(t, err, crypto.ErrUnknownKey)
 	})
 }
@@ -162,7 +162,7 @@ func TestKeysErased(t *testing.T) {
 			c.Trace = &Trace{Dropped: func(_ crypto.PublicKey, err error) { why = err }}
 		}
 		b := r.client(bob, set)
-		card, _ := b.cards.keys.Current()
+		card, _ := b.keys.Current()
 		send(t, r.client(testenv.NumberedIdentity(1), nil), bob, "fine")
 		require.Equal(t, "fine", next(t, b).Text())
 		synctest.Wait()
@@ -208,10 +208,10 @@ func TestOutdone(t *testing.T) {
 
 		b = r.client(bob, nil)
 		synctest.Wait()
-		card, _ := b.cards.keys.Current()
-		_, renewed := b.cards.keys.Current()
+		card, _ := b.keys.Current()
+		_, renewed := b.keys.Current()
 		time.Sleep(3 * askAgain)
-		again, still := b.cards.keys.Current()
+		again, still := b.keys.Current()
 		require.Equal(t, card, again, "the card is reissued only once")
 		require.Equal(t, renewed, still)
 	})

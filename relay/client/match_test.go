@@ -191,7 +191,8 @@ func TestMatchGivenUp(t *testing.T) {
 		}
 		require.EqualValues(t, 1, a.Stats().Publications)
 		// Who gives up last takes back what the others were given.
-		for a.keeper.pacer.messages.Allow() {
+		for start := time.Now(); time.Since(start) == 0; { // This uses up the burst.
+			require.NoError(t, a.keeper.Pacer.Wait(t.Context(), new(frame.Brep)))
 		}
 		chess := find(t, a, "chess") // comes first
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

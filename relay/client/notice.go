@@ -12,7 +12,9 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
+	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -78,7 +80,8 @@ type noticeWorker struct {
 	count       *counters
 	out         *outbox.Outbox
 	sender      *sender
-	cards       *cardPublisher
+	keys        *e2ee.Keyring
+	cards       *cards.Publisher
 	files       *transfer.Manager
 	connections *exchange.Table
 
@@ -159,10 +162,10 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	}
 	w.post(func(ctx context.Context) {
 		if !w.published {
-			_ = w.cards.publish(ctx) // the notice carries the card too
+			_ = w.cards.Publish(ctx) // the notice carries the card too
 			w.published = true
 		}
-		if card, _ := w.cards.keys.Current(); card != nil {
+		if card, _ := w.keys.Current(); card != nil {
 			_, _ = w.sender.sendNotice(to, notice{id: a.Frame.ID, card: card})
 		}
 		if discards && w.life.Reason() == nil {

@@ -73,22 +73,6 @@ func TestPublicationRate(t *testing.T) {
 	}
 }
 
-func TestRefundsStayWithinBurst(t *testing.T) {
-	p, now := newPacer(new(Config)), time.Now()
-	bucket{1, 10}.applyTo(p.publications)
-	now = now.Add(time.Minute)
-	for range 4 {
-		p.reservePublication(now)
-		p.refund()
-		p.refund()
-	}
-	free := 0
-	for now = now.Add(time.Minute); p.reservePublication(now) == 0; {
-		free++
-	}
-	require.Equal(t, 10, free)
-}
-
 func TestIdleWildcardSubscriberDelaysNoGroup(t *testing.T) {
 	skipInRace(t)
 	withTopicsScene(t, func(s *topicsScene) {

@@ -11,8 +11,11 @@ import (
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
@@ -21,8 +24,9 @@ import (
 // file transfers or the notice worker. It belongs to the goroutine that reads from the connection.
 type receiver struct {
 	cfg      *Config
+	mode     mode.Mode
 	keys     *e2ee.Keyring
-	former   formerWait
+	former   cards.FormerWait
 	contacts *e2ee.Contacts
 	count    *counters
 
@@ -40,17 +44,17 @@ type receiver struct {
 }
 
 // connect is called before the first frame of each connection.
-func (r *receiver) connect(ctx context.Context, end context.CancelCauseFunc, frames *frameReader) {
+func (r *receiver) connect(ctx context.Context, end context.CancelCauseFunc, conn *connection.Conn) {
 	r.announced = nil
-	r.former.connect(ctx, end, frames)
-	r.worker.connect(frames.conn)
+	r.former.Connect(ctx, end, conn.Frames)
+	r.worker.connect(conn.Client)
 }
 
 // receive opens a frame and passes the letter on. A forged or malformed frame is acknowledged, or
 // it would come again for ever, but without the signature that says it was read.
 func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	var job poolwire.Job
-	if r.cfg.Pool {
+	if r.mode.IsWorker() {
 		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // a worker gets both jobs and replies, whatever its role
 		if !r.isSecondary {
 			job = r.announced.take(f)
@@ -62,7 +66,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	k := inbound.KeyOf(f)
-	if r.cfg.Pool && !r.isSecondary {
+	if r.mode.IsWorker() && !r.isSecondary {
 		r.in.Renumber(k, int(job.Attempt))
 	}
 	verdict := r.in.Classify(k, f, s)
@@ -74,15 +78,15 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		return
 	}
 	l, token, err := openLetter(r.keys, f, letterTime(waited, time.Now()))
-	if errors.Is(err, crypto.ErrUnknownKey) && r.cfg.SharedIdentity && s.Relay().Version > 1 {
+	if errors.Is(err, crypto.ErrUnknownKey) && r.mode.Shared && s.Relay().Version > 1 {
 		f.Payload = bytes.Clone(f.Payload)
-		if !r.former.wait() {
+		if !r.former.Wait() {
 			return // the next connection delivers the letter again
 		}
 		l, token, err = openLetter(r.keys, f, letterTime(waited, time.Now()))
 	}
 	switch {
-	case r.cfg.GroupsOnly && !r.isSecondary && errors.Is(err, crypto.ErrUnknownKey) && isStaleGroupLetter(f, waited):
+	case r.mode.GroupsOnly && !r.isSecondary && errors.Is(err, crypto.ErrUnknownKey) && isStaleGroupLetter(f, waited):
 		inbound.AckUnread(s, f)
 		return
 	case !r.takesAll() && (err != nil || !r.takes(l)):
@@ -179,23 +183,23 @@ func (r *receiver) receiveRepeat(s *brepclient.Client, f *frame.Brep, verdict in
 	}
 }
 
-func (r *receiver) takesAll() bool { return !r.isSecondary && r.cfg.readsLetters() }
+func (r *receiver) takesAll() bool { return !r.isSecondary && r.mode.ReadsLetters() }
 
 // takes selects the letters for a session that does not take all.
 func (r *receiver) takes(l *Letter) bool {
 	switch {
-	case r.cfg.Secondary:
+	case r.mode.IsSecondary():
 		return isControl(l.Type)
 	case isAboutGroups(l):
 		return !r.isSecondary
 	}
-	return r.cfg.Standby && isControl(l.Type) // which may answer its own messages, in either role
+	return r.mode.StandsBy() && isControl(l.Type) // which may answer its own messages, in either role
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.
 func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why error) {
 	a := inbound.NewArrival(s, f, store.SeenKey{})
-	waits := a.Kept && !r.cfg.DiscardUnreadable && !r.cfg.Pool
+	waits := a.Kept && !r.cfg.DiscardUnreadable && !r.mode.IsWorker()
 	switch {
 	case errors.Is(why, crypto.ErrUnknownKey):
 		r.notices.unreadable(a)
@@ -210,10 +214,10 @@ func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why er
 	if waits {
 		r.unreadable.add(inbound.KeyOf(f))
 	}
-	if waits && r.cfg.SharedIdentity && errors.Is(why, crypto.ErrUnknownKey) {
-		r.former.watch(f)
+	if waits && r.mode.Shared && errors.Is(why, crypto.ErrUnknownKey) {
+		r.former.Watch(f)
 	}
-	if !r.cfg.Pool {
+	if !r.mode.IsWorker() {
 		r.unreadable.warnSoon(r.cfg.Logger, f.Sender, why)
 	} else if !r.warnedOfDead {
 		r.warnedOfDead = true
@@ -227,7 +231,7 @@ func (r *receiver) receiveUnreadable(s *brepclient.Client, f *frame.Brep, why er
 func (r *receiver) receiveFile(a *inbound.Arrival) {
 	l := letterOf(a)
 	err := errUnkept
-	if a.Kept || r.cfg.Secondary || r.cfg.Standby {
+	if a.Kept || !r.mode.IsExclusive() {
 		m := &transfer.Message{Session: a.Session, Header: a.Frame, Token: a.Token, Time: l.Time}
 		err = r.files.Take(m, crypto.Content{Type: l.Type, Data: l.Data})
 	}

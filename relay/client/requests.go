@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
@@ -53,22 +51,5 @@ func (c *Client) Erase(ctx context.Context) error {
 // Capabilities returns the limits, features and load that the relay reports. The limits InboxSeconds, LogSeconds and
 // FileSeconds say how long it keeps waiting letters, the entries of logs, and stored files.
 func (c *Client) Capabilities(ctx context.Context) (*frame.Capabilities, error) {
-	return getCapabilities(ctx, c.requests)
-}
-
-const capabilitiesRequest = `{"t":"capabilities"}`
-
-func getCapabilities(ctx context.Context, requests *request.Table) (*frame.Capabilities, error) {
-	return parseCapabilities(requests.Do(ctx, []byte(capabilitiesRequest)))
-}
-
-func parseCapabilities(r *frame.Response, err error) (*frame.Capabilities, error) {
-	if err != nil {
-		return nil, err
-	}
-	caps := new(frame.Capabilities)
-	if err := json.Unmarshal(r.Payload, caps); err != nil {
-		return nil, fmt.Errorf("client: capabilities: %w", err)
-	}
-	return caps, nil
+	return c.requests.Capabilities(ctx)
 }

@@ -19,8 +19,11 @@ import (
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/internal/wire/label"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
+	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/inbound"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -30,12 +33,13 @@ import (
 // A sender seals messages and puts them into the outbox. It is safe for concurrent use.
 type sender struct {
 	cfg    *Config
+	mode   mode.Mode
 	life   context.Context
 	out    *outbox.Outbox
 	sealer *e2ee.Sealer
-	skew   *skew
+	skew   *connection.Skew
 
-	directory *cardDirectory
+	directory *cards.Directory
 	requests  *request.Table
 	attempted <-chan struct{} // closed when the first login has succeeded or failed
 }
@@ -111,7 +115,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 	if err := s.checkSize(ctx, to, o, len(m.Frame.Payload)); err != nil {
 		return nil, err
 	}
-	if m.Until == outbox.Read && m.Frame.Type != frame.TypeSealed && s.directory.isKnownLegacy(ctx, to) {
+	if m.Until == outbox.Read && m.Frame.Type != frame.TypeSealed && s.directory.IsKnownLegacy(ctx, to) {
 		m.Until = outbox.Stored // a legacy recipient never confirms that it has read a message
 	}
 	return m, nil
@@ -146,7 +150,7 @@ func (s *sender) checkSize(ctx context.Context, to crypto.PublicKey, o sendOptio
 	if _, manual := s.sealer.ManualKey(to); o.frameType == 0 && !manual || !s.requests.Online() {
 		return ErrTooLarge
 	}
-	if caps, err := getCapabilities(ctx, s.requests); err != nil || size > caps.Limits.MessageBytes {
+	if caps, err := s.requests.Capabilities(ctx); err != nil || size > caps.Limits.MessageBytes {
 		return cmp.Or(ctx.Err(), ErrTooLarge)
 	}
 	return nil
@@ -248,7 +252,7 @@ func (s *sender) sendControl(ctx context.Context, to transfer.Peer, id [16]byte,
 	}
 	m := &outbox.Message{To: to.Key, Frame: f, Made: time.Now(), Until: outbox.Handed, Awaited: true, Transient: true}
 	// A worker may have no Store from which to send the message again, so the relay is asked to store it first.
-	m.StoreFirst = s.cfg.Pool && !to.Secondary
+	m.StoreFirst = s.mode.IsWorker() && !to.Secondary
 	if err := s.out.Enqueue(ctx, m); err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -79,7 +80,10 @@ func TestDiscoveredRelayGetsATokenOnlyWithShareToken(t *testing.T) {
 				}
 			})
 			synctest.Wait()
-			a.keeper.connector.relays.add("wss://discovered.example", nil)
+			news := frame.NodeInfo{Subtype: frame.NodeInfoAddServer, Address: "wss://discovered.example"}
+			payload, err := news.Append(nil)
+			require.NoError(t, err)
+			a.keeper.LearnRelays(handshake.Relay{}, payload)
 			home.stop()
 			time.Sleep(3 * time.Minute)
 			require.True(t, a.requests.Online())

@@ -16,7 +16,7 @@ import (
 )
 
 func TestNewWarnsOnceWhileItWaits(t *testing.T) {
-	for wait, want := range map[time.Duration]int{slowLogin / 2: 0, time.Hour: 1} {
+	for wait, want := range map[time.Duration]int{5 * time.Second: 0, time.Hour: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			ctx, cancel := context.WithTimeout(t.Context(), wait)

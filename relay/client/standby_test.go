@@ -23,7 +23,9 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepclient"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/role"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client/brepconn"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -256,11 +258,12 @@ func (r *racer) run(s *site, id *crypto.Identity, isStandby bool) {
 	r.Client = s.login(id, isStandby)
 	r.primary.Store(!isStandby)
 	for r.Client != nil {
-		role, err := receiveRole(context.Background(), r.Client)
-		if err != nil {
+		f, err := r.Receive()
+		isPrimary, ok := role.ParseNotice(f.Payload)
+		if err != nil || !ok {
 			break
 		}
-		r.primary.Store(role == rolePrimary)
+		r.primary.Store(isPrimary)
 	}
 	r.ended.Store(true)
 }
@@ -406,6 +409,12 @@ func TestStandbySendsFileAcrossRoleChanges(t *testing.T) {
 	})
 }
 
+// closedWith reports whether the relay ended a session with the given code.
+func closedWith(err error, code frame.Code) bool {
+	re, ok := errors.AsType[*brepconn.RelayError](err)
+	return ok && re.Code == code
+}
+
 func TestStandbyIsSubjectToTheRelaysRules(t *testing.T) {
 	private := func(s *relay.Server) {
 		s.Authenticate = func(_ context.Context, c relay.Credentials) (relay.Permit, error) {
@@ -450,7 +459,7 @@ func derivedCard(t testing.TB, id *crypto.Identity) *crypto.Card {
 
 func cardAtRelay(t testing.TB, c *Client) *crypto.Card {
 	t.Helper()
-	encoded, err := c.cards.directory.GetCard(t.Context(), c.Key())
+	encoded, err := c.directory.GetCard(t.Context(), c.Key())
 	require.NoError(t, err)
 	card, err := crypto.ParseCard(encoded)
 	require.NoError(t, err)

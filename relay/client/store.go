@@ -6,6 +6,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -25,7 +26,9 @@ func newStore(cfg *Config) *store.Store {
 
 // openKeys loads the Client's own cards and those of its contacts. Without Config.Store, its own
 // are derived from the identity.
-func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.Directory) (_ *e2ee.Keyring, _ *e2ee.Sealer, err error) {
+func openKeys(ctx context.Context, cfg *Config, m mode.Mode, s *store.Store, directory e2ee.Directory) (
+	_ *e2ee.Keyring, _ *e2ee.Sealer, err error,
+) {
 	var cards *store.Cards
 	if cfg.Store != nil {
 		if cards, err = s.Cards(); err != nil {
@@ -34,9 +37,9 @@ func openKeys(ctx context.Context, cfg *Config, s *store.Store, directory e2ee.D
 	}
 	issuing := e2ee.Random
 	switch {
-	case cfg.SharedIdentity:
+	case m.Shared:
 		issuing = e2ee.Derived
-	case !cfg.readsLetters():
+	case !m.ReadsLetters():
 		issuing = e2ee.RandomOnDemand
 	}
 	keys, err := e2ee.NewKeyring(ctx, cfg.Identity, cards, issuing, cfg.Logger, cfg.Now)

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client/internal/cards"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -59,9 +60,9 @@ func TestNewPublishesCard(t *testing.T) {
 func TestNewOutlastsUnansweredCard(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		start := time.Now()
-		r.client(testenv.NumberedIdentity(1), withLateCard(t, r, 2*cardPatience, false))
-		require.Equal(t, cardPatience, time.Since(start))
-		time.Sleep(cardPatience)
+		r.client(testenv.NumberedIdentity(1), withLateCard(t, r, 2*cards.Patience, false))
+		require.Equal(t, cards.Patience, time.Since(start))
+		time.Sleep(cards.Patience)
 	})
 }
 

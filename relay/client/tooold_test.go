@@ -2,13 +2,11 @@ package client
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,7 +15,6 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire/protocol"
-	"github.com/sotto-relay/sotto/transport"
 )
 
 // withNumber returns a filter that makes the relay's challenge state another protocol number.
@@ -28,19 +25,6 @@ func withNumber(number byte) func(*frame.Brep) bool {
 		}
 		return true
 	}
-}
-
-// outdated returns a relay that seems to be from an older release.
-func outdated(r Relay) Relay {
-	dial := r.Dial
-	r.Dial = func(ctx context.Context) (transport.Conn, error) {
-		conn, err := dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return filteredConn{conn, withNumber(protocol.Number - 1)}, nil
-	}
-	return r
 }
 
 func TestNewFailsAtARelayWithAnotherProtocolNumber(t *testing.T) {
@@ -84,19 +68,6 @@ func TestLettersOutlastARelayThatIsTooOld(t *testing.T) {
 		b := r.client(bob, nil)
 		require.Equal(t, "at the relay", next(t, b).Text())
 		require.Equal(t, "in the store", next(t, b).Text())
-	})
-}
-
-func TestFailoverPastARelayThatIsTooOld(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, _ := distantRelay(t, 101, time.Millisecond)
-		far, _ := distantRelay(t, 102, 100*time.Millisecond)
-		_, logins, err := chooseAmong(t, outdated(near), far)
-		require.NoError(t, err)
-		require.Equal(t, *far.Key, <-logins)
-
-		_, _, err = chooseAmong(t, outdated(near), outdated(far))
-		require.ErrorIs(t, err, protocol.ErrOlder)
 	})
 }
 

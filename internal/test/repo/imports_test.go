@@ -137,7 +137,16 @@ var allowed = []struct {
 		"frame", "crypto", "relay/client/internal/drain", "relay/client/internal/outbox",
 		"relay/client/internal/store", "handshake",
 	}},
-	{[]string{"relay/client/internal/drain"}, nil},
+	{[]string{"relay/client/internal/drain", "relay/client/internal/mode"}, nil},
+	{[]string{"relay/client/internal/extension"}, []string{"relay/client/internal/mode"}},
+	{[]string{"relay/client/internal/connection"}, []string{
+		"frame", "crypto", "handshake", "transport", "relay/client/brepconn", "relay/client/internal/inbound",
+		"relay/client/internal/mode", "relay/client/internal/request", "relay/client/internal/store",
+	}},
+	{[]string{"relay/client/internal/cards"}, []string{
+		"frame", "crypto", "relay/client/internal/connection", "relay/client/internal/e2ee", "relay/client/internal/mode",
+		"relay/client/internal/records", "relay/client/internal/request",
+	}},
 	{[]string{"relay/client/internal/request"}, []string{"frame"}},
 	{[]string{"relay/client/internal/subscription"}, []string{"frame", "crypto", "pubsub", "relay/client/internal/request"}},
 	{[]string{"relay/client/internal/endpoint"}, []string{"frame", "crypto", "relay/client/internal/request"}},
@@ -251,6 +260,8 @@ func init() {
 	linked["relay/client/channel"], linked["relay/client/channel/internal/routing"] = linked["relay/client"], linked["relay/client"]
 	linked["relay/client/channel/direct"] = append([]string{"filippo.io/edwards25519", "golang.org/x/time"}, linked["internal/stun"]...)
 	linked["relay/client/history"], linked["relay/client/files"] = linked["relay/client"], linked["relay/client"]
+	linked["relay/client/internal/connection"] = linked["relay/client"]
+	linked["relay/client/internal/cards"] = linked["relay/client"]
 	linked["relay/client/chat"] = linked["relay/client"]
 	linked["relay/client/service"] = linked["relay/client"]
 	linked["relay/dialect/brep/internal/filesession"] = linked["relay/dialect/brep"]

@@ -99,7 +99,7 @@ func encodePut(put pushwire.Put) []byte {
 func Unsubscribe(ctx context.Context, c *client.Client) error {
 	parts := extension.PartsOf(c)
 	sender := parts.Device.Sender()
-	if sender.Device == nil && parts.Standby {
+	if sender.Device == nil && parts.Mode.StandsBy() {
 		return nil
 	}
 	return request(ctx, parts, encodeSender(pushwire.DeleteVerb, sender))

@@ -150,7 +150,7 @@ func (s *Service) handleLetter(ctx context.Context, l *client.Letter) error {
 
 func (s *Service) runJob(ctx context.Context, r *Request) error {
 	_, err := s.call(ctx, r)
-	if s.parts.Pool || !s.parts.IsFailure(err) || ctx.Err() != nil {
+	if s.parts.Mode.IsWorker() || !s.parts.IsFailure(err) || ctx.Err() != nil {
 		return err
 	}
 	delay := poolwire.Backoff(r.Attempt)
@@ -178,7 +178,7 @@ func (s *Service) runRequest(ctx context.Context, r *Request, to destination) er
 // postponement returns the handler's result for a request that cannot start yet. The result must not use up an
 // attempt in a pool, or the request could become a dead job just by waiting.
 func (s *Service) postponement() error {
-	if s.parts.Pool {
+	if s.parts.Mode.IsWorker() {
 		return client.ErrLater
 	}
 	return client.RetryAfter(time.Second)

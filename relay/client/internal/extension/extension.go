@@ -19,11 +19,13 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
+	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
 // Parts holds what a client shares. The fields do not change once the client has been built.
 type Parts struct {
+	Mode        mode.Mode
 	Identity    *crypto.Identity
 	Endpoints   *endpoint.Table
 	Connections *exchange.Table
@@ -35,12 +37,6 @@ type Parts struct {
 
 	// Retry is the policy for temporary failures of the relay. RetryQueued replaces it for queued log entries.
 	Retry, RetryQueued retry.Policy
-
-	// Standby is Config.Standby, which suggests that the identity has other devices.
-	Standby bool
-
-	// Pool is Config.Pool.
-	Pool bool
 
 	// IsOffline reports whether the client is running but not logged in.
 	IsOffline func() bool

@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"context"
@@ -10,22 +10,22 @@ import (
 
 // renewToken sends the relay new tokens until the connection ends. It retries after a failure,
 // since the session continues until the old token expires.
-func (s *session) renewToken(ctx context.Context) {
-	at := s.renewAt
+func (c *Conn) renewToken(ctx context.Context) {
+	at := c.renewAt
 	for attempt := 0; !at.IsZero(); {
-		if !retry.Sleep(ctx, max(time.Until(at), s.cfg.BackoffMin)) {
+		if !retry.Sleep(ctx, max(time.Until(at), c.cfg.Backoff.Min)) {
 			return
 		}
-		token, next, err := s.cfg.Credential(ctx)
+		token, next, err := c.cfg.Credential(ctx)
 		if err == nil {
-			_, err = s.requests.Do(ctx, request.Body("auth", "token", token))
+			_, err = c.cfg.Requests.Do(ctx, request.Body("auth", "token", token))
 		}
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			s.cfg.Logger.Warn("client: cannot renew the credential; trying again", "err", err)
-			at = time.Now().Add(s.cfg.backoff().Delay(attempt))
+			c.cfg.Logger.Warn("client: cannot renew the credential; trying again", "err", err)
+			at = time.Now().Add(c.cfg.Backoff.Delay(attempt))
 			attempt++
 		default:
 			at, attempt = next, 0

@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"bytes"
@@ -11,16 +11,20 @@ import (
 	"github.com/sotto-relay/sotto/transport"
 )
 
-// maxReadAhead bounds the bytes that a frameReader holds. It leaves room for a full window of letters.
+// maxReadAhead bounds the bytes that a Reader holds. It leaves room for a full window of letters.
 const maxReadAhead = 3 * inbound.WindowBytes
 
-// A frameReader returns the frames of a connection in order, and lets the goroutine that reads them wait for the answer
+// A Reader returns the frames of a connection in order, and lets the goroutine that reads them wait for the answer
 // to a request in between. It belongs to that goroutine.
-type frameReader struct {
-	conn  *brepclient.Client
+type Reader struct {
+	conn *brepclient.Client
+
+	// held has the frames that AwaitResponse has read ahead, and bytes is their size.
 	held  []received
-	bytes int   // of held
-	ended error // why the connection has ended during awaitResponse
+	bytes int
+
+	// ended is the error with which the connection has ended during AwaitResponse.
+	ended error
 }
 
 // received is a frame, or transport.ErrTooLarge in place of a frame.
@@ -31,8 +35,11 @@ type received struct {
 
 func (r *received) size() int { return frame.BrepHeaderSize + len(r.frame.Payload) }
 
-// next is like brepclient.Client.Receive.
-func (r *frameReader) next() (frame.Brep, error) {
+// HasEnded reports whether the connection has ended during AwaitResponse.
+func (r *Reader) HasEnded() bool { return r.ended != nil }
+
+// Next is like brepclient.Client.Receive.
+func (r *Reader) Next() (frame.Brep, error) {
 	if r.ended != nil {
 		return frame.Brep{}, r.ended
 	}
@@ -48,10 +55,10 @@ func (r *frameReader) next() (frame.Brep, error) {
 
 var errNoAnswer = errors.New("client: the relay has sent too many frames before its answer")
 
-// awaitResponse returns the response to call, and holds the frames before it for next. The error is a *RefusedError,
+// AwaitResponse returns the response to call, and holds the frames before it for Next. The error is a request.Refusal,
 // errNoAnswer after maxReadAhead, or r.ended; the held frames are lost with the connection. The payload of the frame that
-// next has returned last becomes invalid.
-func (r *frameReader) awaitResponse(call *request.Call) (*frame.Response, error) {
+// Next has returned last becomes invalid.
+func (r *Reader) AwaitResponse(call *request.Call) (*frame.Response, error) {
 	for r.bytes < maxReadAhead {
 		f, err := r.conn.Receive()
 		if err != nil && !errors.Is(err, transport.ErrTooLarge) {
@@ -74,7 +81,7 @@ func answerTo(call *request.Call, f *frame.Brep) (_ *frame.Response, refusal err
 	switch f.Type {
 	case frame.TypeError:
 		if e, err := frame.DecodeError(f.Flags, f.Payload); err == nil && e.ID == call.ID {
-			return nil, &RefusedError{e.Code, e.Sentence}
+			return nil, request.Refusal(e.Code)
 		}
 	case frame.TypeResponse:
 		response, err := frame.DecodeResponse(f.Payload)
@@ -82,7 +89,7 @@ func answerTo(call *request.Call, f *frame.Brep) (_ *frame.Response, refusal err
 			return nil, nil
 		}
 		if response.Refused {
-			return nil, &RefusedError{response.Code, response.Reason}
+			return nil, request.Refusal(response.Code)
 		}
 		return response, nil
 	}

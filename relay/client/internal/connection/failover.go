@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -23,7 +23,7 @@ const (
 	headStart = 3 * time.Second
 )
 
-// A relayList chooses the relay for each connection. It belongs to the goroutine of reconnector.run.
+// A relayList chooses the relay for each connection. It belongs to the goroutine of Keeper.Run.
 type relayList struct {
 	cfg        *Config
 	configured []*destination
@@ -33,11 +33,19 @@ type relayList struct {
 // A destination is a relay to connect to.
 type destination struct {
 	Relay
-	token      string // Config.Token, if this relay gets it
-	unnamed    bool   // it is the relay of Config.Dial, and Config.Address is empty
 	discovered bool
-	failures   int  // failed or short sessions since the last lasting one at any relay
-	hopeless   bool // the last attempt ended in a permanent error
+
+	// token is Config.Token if this relay may see it, and otherwise empty.
+	token string
+
+	// unnamed is set for Config.First if that has no address.
+	unnamed bool
+
+	// failures counts the failed or short sessions here since a session last lasted at any relay.
+	failures int
+
+	// hopeless is set if the last attempt ended in a permanent error.
+	hopeless bool
 }
 
 // rank orders relays by preference, the lowest first.
@@ -55,9 +63,9 @@ func (d *destination) refuses(err error) bool {
 
 func newRelayList(cfg *Config) *relayList {
 	l := &relayList{cfg: cfg}
-	if cfg.Dial != nil {
-		first := Relay{cmp.Or(cfg.Address, "relay"), cfg.Dial, cfg.Relay}
-		l.configured = append(l.configured, &destination{Relay: first, token: cfg.Token, unnamed: cfg.Address == ""})
+	if first := cfg.First; first.Dial != nil {
+		first.Address = cmp.Or(first.Address, "relay")
+		l.configured = append(l.configured, &destination{Relay: first, token: cfg.Token, unnamed: cfg.First.Address == ""})
 	}
 	for _, r := range cfg.Relays {
 		l.configured = append(l.configured, l.further(r))
@@ -65,7 +73,7 @@ func newRelayList(cfg *Config) *relayList {
 	return l
 }
 
-// further returns the destination of a relay other than the one that Config.Dial reaches.
+// further returns the destination of a relay other than Config.First.
 func (l *relayList) further(r Relay) *destination {
 	d := &destination{Relay: r}
 	if l.cfg.ShareToken {
@@ -161,16 +169,8 @@ func probeRelay(ctx context.Context, dial transport.Dialer) error {
 	return cmp.Or(ctx.Err(), err)
 }
 
-// askForRelays starts discovery on a new session, if it is enabled.
-func (l *relayList) askForRelays(ctx context.Context, s *brepclient.Client) {
-	if l.cfg.Discover != nil {
-		// If this fails, so does the session.
-		_ = s.Send(ctx, &frame.Brep{Type: frame.TypeNodeInfo, Payload: []byte{byte(frame.NodeInfoRequestServers)}})
-	}
-}
-
 // learn handles a NODE_INFO frame.
-func (l *relayList) learn(s *brepclient.Client, payload []byte) {
+func (l *relayList) learn(from handshake.Relay, payload []byte) {
 	n, err := frame.DecodeNodeInfo(payload)
 	if err != nil || l.cfg.Discover == nil {
 		return
@@ -180,9 +180,9 @@ func (l *relayList) learn(s *brepclient.Client, payload []byte) {
 	}
 	for _, server := range n.Servers {
 		switch key := crypto.PublicKey(server.Key); {
-		case s.Relay().Version == 1: // its peers cannot prove their keys either
+		case from.Version == 1: // The peers of a legacy relay cannot prove their keys either.
 			l.add(server.Address, nil)
-		case key != s.Relay().Key:
+		case key != from.Key:
 			l.add(server.Address, &key)
 		}
 	}
@@ -193,7 +193,7 @@ func (l *relayList) add(address string, key *crypto.PublicKey) {
 	isURL := strings.HasPrefix(address, "ws://") || strings.HasPrefix(address, "wss://")
 	same := func(d *destination) bool { return d.Address == address }
 	if i := slices.IndexFunc(l.discovered, same); i >= 0 && key != nil && l.discovered[i].Key != nil {
-		l.discovered[i].Key = key // it may have restarted with a new identity
+		l.discovered[i].Key = key // The relay may have restarted with a new identity.
 	}
 	if !isURL || slices.ContainsFunc(l.all(), same) {
 		return
@@ -203,7 +203,7 @@ func (l *relayList) add(address string, key *crypto.PublicKey) {
 		return
 	}
 	if _, known, err := l.cfg.Trust.Lookup(address); known || err != nil {
-		key = nil // another relay's word does not override a remembered key
+		key = nil // Another relay's word does not override a remembered key.
 	}
 	d := l.further(Relay{address, dial, key})
 	d.discovered = true

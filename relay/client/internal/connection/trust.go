@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"context"
@@ -10,22 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
-// ForgetRelay deletes the key that config.Store has for the relay at address, so that the next Client of config.Identity
-// trusts the first key that it sees there. Call it only after the relay's operator has confirmed that the key has changed.
-//
-// address is config.Address, or the address of an entry in config.Relays or config.Others. To get the config for a URL, call
-// dial.Config. It is not an error if the Store has no key for the address. Config.Trust and running Clients are not affected.
-func ForgetRelay(ctx context.Context, config *Config, address string) error {
-	if config.Identity == nil || config.Store == nil || address == "" {
-		return errors.New("client: ForgetRelay requires Config.Identity, Config.Store and the relay's address")
-	}
-	s := &store.Store{State: config.Store, Identity: config.Identity}
-	return s.ForgetRelay(ctx, address)
-}
-
 // openTrust sets cfg.Trust if it is nil, to a trust store in memory that starts with the keys in the Store. It
 // returns the part of the Store that receives further keys, or nil if keys are not to be stored.
-func openTrust(ctx context.Context, cfg *Config, s *store.Store) (*store.Relays, error) {
+func openTrust(ctx context.Context, cfg *Config) (*store.Relays, error) {
 	if cfg.Trust != nil {
 		return nil, nil
 	}
@@ -33,13 +20,14 @@ func openTrust(ctx context.Context, cfg *Config, s *store.Store) (*store.Relays,
 	if cfg.Store == nil {
 		return nil, nil
 	}
-	return s.OpenRelays(ctx, cfg.Trust.Remember)
+	return cfg.Store.OpenRelays(ctx, cfg.Trust.Remember)
 }
 
 // expectedKey returns the key that a relay must have, or nil at first contact.
 func (c *connector) expectedKey(to *destination) (*crypto.PublicKey, error) {
 	key, err := handshake.Expect(to.Key, c.cfg.Trust, to.Address)
-	if key == nil && err == nil && c.hasStoredKey(to) { // a damaged record must not turn this into a first contact
+	if key == nil && err == nil && c.hasStoredKey(to) {
+		// A damaged record must not turn this login into a first contact.
 		return nil, fmt.Errorf("%w; set Config.Relay to the key, or call client.ForgetRelay", store.ErrRecord)
 	}
 	return key, err

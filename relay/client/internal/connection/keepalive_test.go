@@ -1,4 +1,4 @@
-package client
+package connection_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -40,8 +41,8 @@ func TestIdleClientLeavesFrozenRelay(t *testing.T) {
 		srv := &relay.Server{Logger: log}
 		defer srv.Close()
 		var frozen, left atomic.Bool
-		c, err := New(t.Context(), &Config{
-			Identity: id, Logger: log, Trace: &Trace{Disconnected: func(error, time.Duration) { left.Store(true) }},
+		c, err := client.New(t.Context(), &client.Config{
+			Identity: id, Logger: log, Trace: &client.Trace{Disconnected: func(error, time.Duration) { left.Store(true) }},
 			Dial: func(context.Context) (transport.Conn, error) {
 				return freezingConn{srv.Dial(brep.Dialect{Identity: relayID, Keepalive: 4 * time.Second}), &frozen}, nil
 			},

@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"context"
@@ -23,21 +23,29 @@ import (
 // dialTimeout bounds dialling and logging in.
 const dialTimeout = 30 * time.Second
 
-// maxIncoming is the read limit with Config.LargeLetters.
-const maxIncoming = 128 << 20
+// MaxIncoming is the read limit with Config.LargeLetters.
+const MaxIncoming = 128 << 20
 
-// A connector chooses a relay, dials it and logs in. It belongs to the goroutine of reconnector.run,
-// except that any goroutine may call traffic.
+// A connector chooses a relay, dials it and logs in. It belongs to the goroutine of Keeper.Run, except that any
+// goroutine may call latest.
 type connector struct {
-	cfg     *Config
-	relays  *relayList
-	stored  *store.Relays // nil unless the Store keeps the keys of relays
-	warned  bool          // about an unencrypted connection
-	renewAt time.Time     // when to renew the latest token; zero means never
-	role    sessionRole   // that the relay has given the latest session
+	cfg    *Config
+	relays *relayList
+
+	// stored is nil unless the Store keeps the keys of relays.
+	stored *store.Relays
+
+	// warned is set once an unencrypted connection has been logged.
+	warned bool
+
+	// renewAt is when the latest token must be renewed. Zero means never.
+	renewAt time.Time
+
+	// role is the role that the relay gave to the latest session.
+	role Role
 
 	mu   sync.Mutex
-	conn transport.Conn // the latest one
+	conn transport.Conn // conn is the latest connection.
 }
 
 // redirect returns the relay to which a connection that ended with err was redirected, or nil.
@@ -45,7 +53,7 @@ func (c *connector) redirect(err error) *destination {
 	var re *brepconn.RelayError
 	if errors.As(err, &re) {
 		if o, ok := c.cfg.Others[re.Other]; ok {
-			return c.relays.further(Relay{re.Other, o.Dial, o.Relay})
+			return c.relays.further(o)
 		}
 	}
 	return nil
@@ -69,7 +77,7 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepcl
 	if err != nil {
 		return nil, err
 	}
-	to.failures++ // until the session has lasted
+	to.failures++ // The attempt counts as a failure until the session has lasted.
 	if !c.relays.getsCredential(to) {
 		c.renewAt = time.Time{}
 	}
@@ -104,22 +112,30 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 	if err != nil {
 		return nil, err
 	}
-	conn.SetReadLimit(frame.BrepHeaderSize + maxPayload)
+	conn.SetReadLimit(frame.BrepHeaderSize + store.MaxPayload)
 	c.mu.Lock()
 	c.conn = conn
 	c.mu.Unlock()
 	c.warn(conn)
 	session, err := brepclient.Connect(ctx, conn, &brepclient.ClientOptions{
-		Identity: c.cfg.Identity, Expect: expect, AllowLegacy: c.cfg.AllowLegacy,
-		PingInterval: c.cfg.PingInterval, ManualAck: true,
-		Secondary: c.cfg.Secondary || c.cfg.Standby, Standby: c.cfg.Standby, Yielding: !c.cfg.readsLetters(),
-		Worker: c.cfg.Pool, SmallFrames: !c.cfg.LargeLetters, Waited: true, Token: transport.TokenOf(ctx),
+		Identity:     c.cfg.Identity,
+		Expect:       expect,
+		AllowLegacy:  c.cfg.AllowLegacy,
+		PingInterval: c.cfg.PingInterval,
+		ManualAck:    true,
+		Secondary:    !c.cfg.Mode.IsExclusive(),
+		Standby:      c.cfg.Mode.StandsBy(),
+		Yielding:     !c.cfg.Mode.ReadsLetters(),
+		Worker:       c.cfg.Mode.IsWorker(),
+		SmallFrames:  !c.cfg.LargeLetters,
+		Waited:       true,
+		Token:        transport.TokenOf(ctx),
 	})
 	if err != nil {
 		return nil, c.explainOtherKey(to, err)
 	}
 	if c.cfg.LargeLetters {
-		conn.SetReadLimit(maxIncoming)
+		conn.SetReadLimit(MaxIncoming)
 	}
 	if r := session.Relay(); r.FirstContact {
 		if err := c.cfg.Trust.Remember(to.Address, r.Key); err != nil {
@@ -131,11 +147,11 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 	}
 	c.storeKey(to, session.Relay())
 	features := session.Relay().Features
-	if c.cfg.Pool && features&handshake.FeatureWorker == 0 {
+	if c.cfg.Mode.IsWorker() && features&handshake.FeatureWorker == 0 {
 		_ = session.Close()
 		return nil, cause.ErrNoPools
 	}
-	c.role = roleOf(features&handshake.FeatureSecondary == 0)
+	c.role = RoleOf(features&handshake.FeatureSecondary == 0)
 	if features&handshake.FeatureStandby != 0 {
 		c.role, err = receiveRole(ctx, session)
 		if err != nil {
@@ -145,8 +161,6 @@ func (c *connector) login(ctx context.Context, to *destination, credential strin
 	}
 	return session, nil
 }
-
-var errCredential = errors.New("client: credential")
 
 // askCredential returns a token from Config.Credential, and notes when the next token is due. It returns "" if
 // Config.Credential is nil.
@@ -169,15 +183,6 @@ func (c *connector) latest() transport.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn
-}
-
-// traffic returns the number of bytes moved on the latest connection, if its transport counts them.
-func (c *connector) traffic() int64 {
-	if p, ok := c.latest().(transport.Progresser); ok {
-		read, written := p.Progress()
-		return read + written
-	}
-	return 0
 }
 
 // warn reports, once, that a connection to another machine is not encrypted.

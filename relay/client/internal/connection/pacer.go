@@ -1,4 +1,4 @@
-package client
+package connection
 
 import (
 	"context"
@@ -11,31 +11,32 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 )
 
-// A bucket describes a token bucket. A zero rate is unlimited.
-type bucket struct {
-	rate  float64
-	burst int
+// A Bucket describes a token bucket. A zero rate is unlimited.
+type Bucket struct {
+	Rate  float64
+	Burst int
 }
 
-// The pace before the relay has reported its limits. A relay with only handshake v1 never does.
+// These set the pace until the relay has reported its limits. A relay with only handshake v1 never does.
 var (
-	cautiousMessages = bucket{180, 128}
-	cautiousBytes    = bucket{7 << 20, 16 << 20}
+	cautiousMessages = Bucket{Rate: 180, Burst: 128}
+	cautiousBytes    = Bucket{Rate: 7 << 20, Burst: 16 << 20}
 )
 
-// A pacer keeps a Client within its relay's rates. The relay would otherwise read more slowly,
+// A Pacer keeps a client within its relay's rates. The relay would otherwise read more slowly,
 // which delays acknowledgements too. It is safe for concurrent use.
-type pacer struct {
-	ownMessages, ownBytes         bucket // from Config
+type Pacer struct {
+	ownMessages, ownBytes         Bucket // These are the limits of the Config.
 	messages, bytes, publications *rate.Limiter
 
 	mu      sync.Mutex
-	refunds int // tokens of publications that the relay has not charged for
+	refunds int // refunds counts the publications for which the relay has charged no token.
 }
 
-func newPacer(cfg *Config) *pacer {
-	p := &pacer{
-		ownMessages: bucket{cfg.MessageRate, cfg.MessageBurst}, ownBytes: bucket{cfg.ByteRate, cfg.ByteBurst},
+func newPacer(messages, bytes Bucket) *Pacer {
+	p := &Pacer{
+		ownMessages:  messages,
+		ownBytes:     bytes,
 		publications: rate.NewLimiter(rate.Inf, math.MaxInt32),
 	}
 	p.messages = rate.NewLimiter(p.ownMessages.or(cautiousMessages).limit())
@@ -44,40 +45,44 @@ func newPacer(cfg *Config) *pacer {
 }
 
 // or fills in the fields that are not set.
-func (b bucket) or(other bucket) bucket {
-	orDefault(&b.rate, other.rate)
-	orDefault(&b.burst, other.burst)
+func (b Bucket) or(other Bucket) Bucket {
+	if b.Rate <= 0 {
+		b.Rate = other.Rate
+	}
+	if b.Burst <= 0 {
+		b.Burst = other.Burst
+	}
 	return b
 }
 
-func (b bucket) limit() (rate.Limit, int) {
-	if b.rate <= 0 {
+func (b Bucket) limit() (rate.Limit, int) {
+	if b.Rate <= 0 {
 		return rate.Inf, math.MaxInt32
 	}
-	return rate.Limit(b.rate), max(b.burst, 1)
+	return rate.Limit(b.Rate), max(b.Burst, 1)
 }
 
-func (b bucket) applyTo(l *rate.Limiter) {
+func (b Bucket) applyTo(l *rate.Limiter) {
 	limit, burst := b.limit()
 	l.SetLimit(limit)
 	l.SetBurst(burst)
 }
 
 // adopt takes over a relay's limits, except where the Config has its own rate.
-func (p *pacer) adopt(c *frame.Capabilities) {
+func (p *Pacer) adopt(c *frame.Capabilities) {
 	l := &c.Limits
-	messages, bytes := bucket{l.MessagesPerSecond, l.MessageBurst}, bucket{l.BytesPerSecond, l.ByteBurst}
-	if p.ownMessages.rate <= 0 {
+	messages, bytes := Bucket{l.MessagesPerSecond, l.MessageBurst}, Bucket{l.BytesPerSecond, l.ByteBurst}
+	if p.ownMessages.Rate <= 0 {
 		p.ownMessages.or(messages).applyTo(p.messages)
-		bucket{l.PublicationsPerSecond, l.PublicationBurst}.applyTo(p.publications)
+		Bucket{l.PublicationsPerSecond, l.PublicationBurst}.applyTo(p.publications)
 	}
-	if p.ownBytes.rate <= 0 {
+	if p.ownBytes.Rate <= 0 {
 		p.ownBytes.or(bytes).applyTo(p.bytes)
 	}
 }
 
-// wait blocks until f may be sent.
-func (p *pacer) wait(ctx context.Context, f *frame.Brep) error {
+// Wait blocks until f may be sent.
+func (p *Pacer) Wait(ctx context.Context, f *frame.Brep) error {
 	now := time.Now()
 	delay := max(reserve(p.messages, now, 1), reserve(p.bytes, now, f.Size()))
 	if f.Type == frame.TypePublish || f.Type == frame.TypeRoomSend {
@@ -92,15 +97,15 @@ func (p *pacer) wait(ctx context.Context, f *frame.Brep) error {
 	return ctx.Err()
 }
 
-// refund returns the token of a publication (spec native.md, "Publication rate").
-func (p *pacer) refund() {
+// Refund returns the token of a publication (spec native.md, "Publication rate").
+func (p *Pacer) Refund() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refunds++
 }
 
 // reservePublication uses a refund if there is one. Refunds and tokens together never exceed the burst.
-func (p *pacer) reservePublication(now time.Time) time.Duration {
+func (p *Pacer) reservePublication(now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refunds = min(p.refunds, int(float64(p.publications.Burst())-max(p.publications.TokensAt(now), 0)))
@@ -116,5 +121,5 @@ func reserve(l *rate.Limiter, now time.Time, n int) time.Duration {
 	if r := l.ReserveN(now, min(n, l.Burst())); r.OK() {
 		return r.DelayFrom(now)
 	}
-	return 0 // the burst has just been lowered
+	return 0 // The burst has just been lowered.
 }

@@ -1,4 +1,4 @@
-package client
+package connection_test
 
 import (
 	"context"
@@ -11,44 +11,58 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/relay"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/dialect/brep"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
 
 // distantRelay starts a relay that takes the given time to reach.
-func distantRelay(t *testing.T, seed byte, delay time.Duration) (Relay, *relay.Server) {
+func distantRelay(t *testing.T, seed byte, delay time.Duration) (client.Relay, *relay.Server) {
 	id, network := testenv.NumberedIdentity(seed), pipe.Listen()
 	srv := &relay.Server{Inbox: inbox.NewMemory(nil), Logger: slog.New(slog.DiscardHandler)}
 	go srv.Serve(network, brep.Dialect{Identity: id})
 	t.Cleanup(func() { _ = srv.Close() })
-	return Relay{Address: id.Public().String(), Key: new(id.Public()), Dial: func(ctx context.Context) (transport.Conn, error) {
+	dial := func(ctx context.Context) (transport.Conn, error) {
 		select {
 		case <-time.After(delay):
 			return network.Dial(ctx)
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-	}}, srv
+	}
+	return client.Relay{Address: id.Public().String(), Key: new(id.Public()), Dial: dial}, srv
 }
 
 // chooseAmong starts a Client and returns the keys of the relays at which it logs in.
-func chooseAmong(t *testing.T, relays ...Relay) (*Client, <-chan crypto.PublicKey, error) {
+func chooseAmong(t *testing.T, relays ...client.Relay) (*client.Client, <-chan crypto.PublicKey, error) {
 	logins := make(chan crypto.PublicKey, 10)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	c, err := New(ctx, &Config{
+	c, err := client.New(ctx, &client.Config{
 		Identity: testenv.NumberedIdentity(1), Relays: relays, Logger: slog.New(slog.DiscardHandler),
-		Trace: &Trace{Connected: func(r handshake.Relay) { logins <- r.Key }},
+		Trace: &client.Trace{Connected: func(r handshake.Relay) { logins <- r.Key }},
 	})
 	if err == nil {
 		t.Cleanup(func() { _ = c.Close() })
 	}
 	return c, logins, err
+}
+
+func nextText(t *testing.T, c *client.Client) string {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	for l, err := range c.Messages(ctx) {
+		require.NoError(t, err)
+		return l.Text()
+	}
+	return ""
 }
 
 func TestFailoverPrefersFastest(t *testing.T) {
@@ -62,8 +76,9 @@ func TestFailoverPrefersFastest(t *testing.T) {
 		assert.Equal(t, *fastest.Key, <-logins)
 
 		require.NoError(t, server.Close())
-		send(t, c, testenv.NumberedIdentity(1), "sent during the outage", NoWait())
-		assert.Equal(t, "sent during the outage", next(t, c).Text())
+		_, err = c.Send(t.Context(), c.Key(), client.Text("sent during the outage"), client.NoWait())
+		require.NoError(t, err)
+		assert.Equal(t, "sent during the outage", nextText(t, c))
 		assert.Equal(t, *second.Key, <-logins)
 		assert.Empty(t, logins)
 	})
@@ -86,17 +101,6 @@ func TestFailoverPastWrongKey(t *testing.T) {
 		_, _, err = chooseAmong(t, good, good)
 		assert.ErrorContains(t, err, "Relays[1]")
 	})
-}
-
-// A relay without a stored identity has a new key after each restart.
-func TestDiscoveredRelayChangesKey(t *testing.T) {
-	l := newRelayList(&Config{Trust: new(handshake.MemoryTrust), Discover: func(string) transport.Dialer { return pipe.Listen().Dial }})
-	before, after := testenv.NumberedIdentity(10).Public(), testenv.NumberedIdentity(11).Public()
-	for _, key := range []*crypto.PublicKey{&before, &after, nil} {
-		l.add("ws://b.example", key)
-	}
-	require.Len(t, l.discovered, 1)
-	assert.Equal(t, &after, l.discovered[0].Key)
 }
 
 // A refusal long ago is no reason to give up without trying that relay again.
@@ -123,5 +127,42 @@ func TestFailoverToRepairedRelay(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.NoError(t, c.Err())
 		assert.Equal(t, *repaired.Key, <-logins)
+	})
+}
+
+// An outdatedConn lowers the protocol number in the relay's challenge.
+type outdatedConn struct{ transport.Conn }
+
+func (c outdatedConn) Read() (transport.Kind, []byte, error) {
+	kind, msg, err := c.Conn.Read()
+	if f, err := frame.DecodeBrep(msg); err == nil && f.Type == frame.TypeHandshake && len(f.Payload) == 32 {
+		msg[frame.BrepHeaderSize+7] = protocol.Number - 1
+	}
+	return kind, msg, err
+}
+
+// outdated returns a relay that seems to be from an older release.
+func outdated(r client.Relay) client.Relay {
+	dial := r.Dial
+	r.Dial = func(ctx context.Context) (transport.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return outdatedConn{conn}, nil
+	}
+	return r
+}
+
+func TestFailoverPastARelayThatIsTooOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, _ := distantRelay(t, 101, time.Millisecond)
+		far, _ := distantRelay(t, 102, 100*time.Millisecond)
+		_, logins, err := chooseAmong(t, outdated(near), far)
+		require.NoError(t, err)
+		require.Equal(t, *far.Key, <-logins)
+
+		_, _, err = chooseAmong(t, outdated(near), outdated(far))
+		require.ErrorIs(t, err, protocol.ErrOlder)
 	})
 }

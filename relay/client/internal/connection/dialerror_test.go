@@ -1,4 +1,4 @@
-package client
+package connection_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/internal/testenv"
+	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/ws"
 )
@@ -20,7 +21,7 @@ func TestMalformedURLFailsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := New(ctx, &Config{Identity: testenv.NumberedIdentity(1), Dial: ws.Dialer("ws:/[", nil)})
+		_, err := client.New(ctx, &client.Config{Identity: testenv.NumberedIdentity(1), Dial: ws.Dialer("ws:/[", nil)})
 		require.ErrorIs(t, err, transport.ErrInvalidAddress)
 		require.NoError(t, ctx.Err())
 	})
@@ -31,7 +32,7 @@ func TestRejectionIsLoggedAtOnce(t *testing.T) {
 		var log strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
 		defer cancel()
-		_, err := New(ctx, &Config{
+		_, err := client.New(ctx, &client.Config{
 			Identity: testenv.NumberedIdentity(1), Logger: slog.New(slog.NewTextHandler(&log, nil)),
 			Dial: func(context.Context) (transport.Conn, error) {
 				return nil, fmt.Errorf("HTTP 404: %w", transport.ErrRejected)

@@ -1,0 +1,9 @@
+package connection
+
+import (
+	"testing"
+
+	"github.com/sotto-relay/sotto/internal/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.Main(m) }
