@@ -5,6 +5,7 @@ package compat
 import (
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -28,7 +29,13 @@ import (
 
 const day = 24 * time.Hour
 
-// An agedCheck checks a relay with the store in a folder of the latest release's data.
+// lastBrief is the last release that kept letters for 7 days, and logs and files for 90.
+const lastBrief = "0536fc56"
+
+// setLifetimes keeps a relay from extending anything, so that it shows what earlier runs have written.
+var setLifetimes = relay.Limits{LogTTL: day, FileTTL: day, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: day}}}
+
+// An agedCheck checks a relay with the store in a folder of a release's data.
 type agedCheck struct {
 	folder string
 	check  func(*testing.T, *rig)
@@ -62,10 +69,10 @@ func hostedGroup(r *rig) *client.Group {
 	return member.Group(identity(10).Public(), crypto.GroupID(must(os.ReadFile("hosted"))))
 }
 
-// unpackWithTimes unpacks a folder of the latest release, and gives the stored files the time of their upload, which
+// unpackWithTimes unpacks a folder of the release lastBrief, and gives the stored files the time of their upload, which
 // the archive lacks.
 func unpackWithTimes(t *testing.T, folder string) {
-	t.Chdir(unpackFolder(t, Latest, folder))
+	t.Chdir(unpackFolder(t, lastBrief, folder))
 	for _, segment := range must(filepath.Glob("relay/files/*/*/*")) {
 		require.NoError(t, os.Chtimes(segment, written, written))
 	}
@@ -96,14 +103,30 @@ func awaitPurge(*testing.T, *rig) { time.Sleep(62 * time.Minute) }
 
 func TestReleasedStoreLastsOnDisk(t *testing.T) {
 	testenv.Long(t)
-	// With these limits, the second run extends nothing, and so shows what the first run has written.
-	set := relay.Limits{LogTTL: day, FileTTL: day, Dialects: map[string]relay.DialectLimits{"brep": {InboxTTL: day}}}
 	for name, c := range agedChecks {
 		t.Run(name, func(t *testing.T) {
 			unpackWithTimes(t, c.folder)
 			runOnDisk(t, 80*day, relay.Limits{}, awaitPurge)
-			runOnDisk(t, 445*day, set, c.check)
+			runOnDisk(t, 445*day, setLifetimes, c.check)
 		})
+	}
+}
+
+// The folder "extended" has stores of lastBrief that the release has extended; see testdata/extension_test.go.
+func TestReleasedLongLifetimes(t *testing.T) {
+	testenv.Long(t)
+	for _, commit := range WithPools {
+		for _, origin := range []string{".", "extended"} {
+			for name, c := range agedChecks {
+				t.Run(path.Join(commit, origin, name), func(t *testing.T) {
+					t.Chdir(unpackFolder(t, commit, path.Join(origin, c.folder)))
+					runOnDisk(t, 445*day, setLifetimes, func(t *testing.T, r *rig) {
+						awaitPurge(t, r)
+						c.check(t, r)
+					})
+				})
+			}
+		}
 	}
 }
 

@@ -16,11 +16,11 @@ import (
 // First and Latest are the commits of the first and the latest release.
 const (
 	First  = "6ba59dc"
-	Latest = "0536fc56"
+	Latest = "68a70bdd"
 )
 
 // Commits lists the releases, oldest first.
-var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4b8bfe", Latest}
+var Commits = []string{First, "fc6eaa5", "a673ede", "b8e068f6", "d6342203", "fa4b8bfe", "0536fc56", Latest}
 
 // WithLogs lists the releases that have hosted groups and their logs.
 var WithLogs = Commits[2:]
@@ -39,6 +39,10 @@ var WithMoves = Commits[5:]
 // WithEnds lists the releases that mark the rosters of ended groups, and whose clients record which members a move
 // has taken along.
 var WithEnds = Commits[6:]
+
+// WithPools lists the releases that have pools, envelopes, letter keys, former cards, the IDs of retained values, and
+// relays' keys in a client's store. Their stores keep data for 100 years.
+var WithPools = Commits[7:]
 
 // Unpack returns a directory with a copy of what tools/baseline has recorded for a release.
 func Unpack(t *testing.T, commit string) string { return unpackFolder(t, commit, ".") }

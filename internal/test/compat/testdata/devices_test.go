@@ -75,6 +75,8 @@ func writeDeviceStores(t *testing.T) {
 	require.NoError(t, left.Leave(ctx))
 	time.Sleep(time.Minute)
 
+	greet(t, r, laptop, alice)
+
 	// Each device contributes one of the two lists that they share.
 	require.NoError(t, push.Subscribe(ctx, phone, push.Subscription{
 		Endpoint: "http://" + pushAddress + "/phone",
@@ -97,4 +99,14 @@ func writeDeviceStores(t *testing.T) {
 	}
 	synctest.Wait()
 	require.NoError(t, admin.New(admin.Config{Server: r.node.Server(), Store: r.db, Identity: relayID}).Backup(ctx, "backup"))
+}
+
+// greet lets a sender write to a contact once, since it can queue letters offline only for a contact whose card it has stored.
+func greet(t *testing.T, r *privateRig, sender *client.Client, contact *crypto.Identity) {
+	recipient := must(r.login(client.Config{Identity: contact, Token: neighbourToken}))
+	require.NoError(t, recipient.PublishCard(t.Context()))
+	must(sender.Send(t.Context(), contact.Public(), client.Text("hello")))
+	require.Equal(t, []string{"hello"}, texts(recipient))
+	require.NoError(t, recipient.Close())
+	time.Sleep(time.Minute)
 }

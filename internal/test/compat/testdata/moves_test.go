@@ -91,6 +91,7 @@ func writeJobs(t *testing.T, r *privateRig, phone *client.Client) {
 	must(phone.Send(ctx, alice.Public(), client.Text("late"), early))
 	must(phone.Send(ctx, alice.Public(), client.Text("in time"), distant))
 	must(phone.Send(ctx, alice.Public(), client.Text("keyed"), key))
+	greet(t, r, phone, bob)
 	require.NoError(t, phone.Close())
 
 	offline := r.device("phone")
