@@ -12,7 +12,7 @@ process.setMaxListeners(50); // each relay that is started adds a listener for t
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56'];
+export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56', '68a70bdd'];
 export const releasesFrom = (first) => releases.slice(releases.indexOf(first));
 
 /** The only release whose page and programs must work beside the current ones. */

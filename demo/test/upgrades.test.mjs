@@ -1,5 +1,5 @@
-// Pages from 0536fc56 on store data about deletions, receipts, blocked contacts and leaving. It must still take effect after an
-// upgrade.
+// Pages from 0536fc56 on store data about deletions, receipts, blocked contacts and leaving, and those from 68a70bdd on about
+// refused edits. It must still take effect after an upgrade.
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -172,6 +172,45 @@ for (const release of releasesFrom('0536fc56')) {
       await owner.page.getByRole('button', { name: /^Remove / }).click();
       await ann.page.locator('#alerts').getByText('Family').waitFor();
       await ann.sees('welcome');
+    });
+
+    if (!releasesFrom('68a70bdd').includes(release)) return;
+
+    test('a message and an edit that were refused at a removal wait for "Send again"', async (t) => {
+      const old = await Installation.start(t, chromium, release);
+      const [owner, ann] = await Promise.all([old.person(), old.person()]);
+      const noteOf = (p) => p.page.getByLabel('Shared note');
+      await Promise.all([owner.add(ann, 'Ann'), ann.add(owner, 'Owner')]);
+      const group = await owner.createGroup('Family');
+      await owner.click('Add Ann');
+      await ann.go(group);
+      await ann.say('posted');
+      await ann.sees('posted', /\d:\d\d/);
+      await ann.disconnect(`${group}/note`);
+      await noteOf(ann).fill('edited');
+      await ann.go(group);
+      await ann.say('queued');
+      await owner.page.getByRole('button', { name: /^Remove / }).click();
+      await owner.page.getByRole('button', { name: 'Add Ann' }).waitFor();
+      await ann.page.reload();
+      await ann.sees('queued', 'not sent');
+
+      await old.upgrade();
+      await openAt(owner, `${group}/members`);
+      await owner.click('Add Ann');
+      await openAt(ann, group);
+      await ann.say('back');
+      await owner.go(group);
+      await owner.sees('back');
+      assert.deepEqual(await said(owner), ['posted', 'back']);
+      await ann.click('Send again');
+      await owner.sees('queued');
+
+      await Promise.all([owner.go(`${group}/note`), ann.go(`${group}/note`)]);
+      await ann.page.getByText('Your last edits were not sent').waitFor();
+      assert.deepEqual([await noteOf(ann).inputValue(), await noteOf(owner).inputValue()], ['edited', '']);
+      await ann.click('Send again');
+      await until(async () => (await noteOf(owner).inputValue()) === 'edited');
     });
   });
 }

@@ -1,8 +1,8 @@
 // The SDK as one file, from the working tree or from the Git history.
 
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import type * as chat from '../src/chat/index.js';
@@ -13,6 +13,8 @@ import type * as sdk from '../src/index.js';
 import type * as links from '../src/links/index.js';
 import type * as node from '../src/node/index.js';
 import type * as push from '../src/push/index.js';
+import type * as service from '../src/service/index.js';
+import type * as yjs from '../src/yjs/index.js';
 import { scratch } from './relay.js';
 import { root } from './vectors.js';
 
@@ -36,21 +38,22 @@ export async function bundleSDK(commit?: string): Promise<string> {
   return outputFiles[0]!.text;
 }
 
-export type FullSDK =
-  typeof sdk & typeof chat & typeof devices & typeof files & typeof history & typeof links & typeof node & typeof push;
+export type FullSDK = typeof sdk & typeof chat & typeof devices & typeof files & typeof history & typeof links & typeof node
+  & typeof push & typeof service & typeof yjs;
 
 /**
- * Imports a bundle of the SDK for a platform, with as many of these entry points as the commit has. b8e068f6 lacks chat and
- * devices.
+ * Imports a bundle of the SDK for a platform, with as many of these entry points as the commit has. For example, b8e068f6 lacks
+ * chat and devices. The bundle uses the same copy of Yjs as the tests.
  */
 export async function loadFullSDK(commit?: string, platform: 'browser' | 'node' = 'browser'): Promise<FullSDK> {
   const outfile = join(scratch(), 'sdk.mjs');
   const resolveDir = sources(commit);
-  const dirs = ['.', './chat', './devices', './files', './history', './links', './node', './push'];
+  const dirs = ['.', './chat', './devices', './files', './history', './links', './node', './push', './service', './yjs'];
   const contents = dirs.filter((dir) => existsSync(join(resolveDir, dir))).map((dir) => `export * from '${dir}/index.ts';`);
   await build({
     stdin: { contents: contents.join('\n'), resolveDir },
-    bundle: true, format: 'esm', platform, external: ['node:*'], outfile, nodePaths,
+    bundle: true, format: 'esm', platform, external: ['node:*', 'yjs'], outfile, nodePaths,
   });
+  symlinkSync(nodePaths[0]!, join(dirname(outfile), 'node_modules'));
   return import(pathToFileURL(outfile).href);
 }

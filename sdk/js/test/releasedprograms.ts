@@ -11,7 +11,7 @@ import { buildProgram, freePort, type Relay, scratch, startRelay } from './relay
 import { root } from './vectors.js';
 
 /** The releases that releasedrecord.ts has recorded, the latest last. */
-export const releases = ['b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56'];
+export const releases = ['b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56', '68a70bdd'];
 
 /** The only release whose programs must work beside the current ones. */
 export const latest = releases.at(-1)!;

@@ -8,7 +8,9 @@ import { PushService } from './pushservice.js';
 import { describeAPI } from './releasedapi.js';
 import { writeBatchRecords } from './releasedbatches.js';
 import { guestFlags, writeDeviceRecords } from './releaseddevices.js';
+import { writeRefusedEdits } from './releasededits.js';
 import { writeMoveRecords } from './releasedmoves.js';
+import { writePoolRecords } from './releasedpools.js';
 import { startReleasedRelay } from './releasedprograms.js';
 import { pushFlags, writeRecords } from './releasedwriter.js';
 
@@ -31,6 +33,8 @@ const writers = [
   { name: commit, write: writeRecords, flags: [] },
   { name: `devices-${commit}`, write: writeDeviceRecords, flags: guestFlags() },
   { name: `batches-${commit}`, write: writeBatchRecords, flags: [] },
+  { name: `pools-${commit}`, write: writePoolRecords, flags: [] },
+  { name: `edits-${commit}`, write: writeRefusedEdits, flags: [] },
 ];
 for (const { name, write, flags } of writers) {
   const relay = await startReleasedRelay(commit, [...pushFlags(service), ...flags]);

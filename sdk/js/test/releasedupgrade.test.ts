@@ -1,9 +1,10 @@
-// This SDK must open what releasedwriter.ts, releaseddevices.ts, releasedbatches.ts and releasedmoves.ts write with a release.
+// This SDK must open what the writers in releasedrecord.ts write with a release.
 
 import assert from 'node:assert/strict';
 import { chmodSync, cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mock, test, type TestContext } from 'node:test';
+import * as Y from 'yjs';
 import { utf8 } from '../src/util/bytes.js';
 import { type Chat, type Message, openChat } from '../src/chat/index.js';
 import { DeviceLog, type DeviceLogEntry, SharedMap } from '../src/devices/index.js';
@@ -11,33 +12,41 @@ import { openFile, parseRef } from '../src/files/index.js';
 import { Cursor } from '../src/history/cursor.js';
 import { type Log, openLog } from '../src/history/index.js';
 import { logID } from '../src/history/logid.js';
-import { type Client, type ClientOptions, type Identity, loadIdentity, parseRecoveryKey } from '../src/index.js';
+import {
+  type Client, type ClientOptions, type DeadLetter, deadLetters, type Identity, loadIdentity, parseRecoveryKey, revive,
+} from '../src/index.js';
 import { Links, passOf } from '../src/links/index.js';
 import { FileStorage } from '../src/node/index.js';
 import { connectWhenNeeded, handlePush, pushState, resumePush } from '../src/push/index.js';
 import { Schedule } from '../src/push/schedule.js';
+import { allow, parse, Service } from '../src/service/index.js';
 import { Records } from '../src/store/records.js';
 import { isLetter } from '../src/wire/frame.js';
 import { ReceiptStatus } from '../src/wire/payload.js';
+import { SottoProvider } from '../src/yjs/index.js';
 import { type FullSDK, loadFullSDK } from './bundle.js';
 import { FakeRelay } from './fakerelay.js';
 import { collect, requestIn } from './helpers.js';
 import { fakeRegistration, fakeUser, fakeWorker } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { closeClients, idleClient, newClient, scratch, until } from './relay.js';
+import { closeClients, idleClient, newClient, type Relay, scratch, until } from './relay.js';
 import { handledLetters, type Party, writeBatchRecords, type WrittenInBatches } from './releasedbatches.js';
 import {
   type Device, guestFlags, pushOf, runWorker, token, writeDeviceRecords, type WrittenByDevices,
 } from './releaseddevices.js';
+import { type Editor, editors, writeRefusedEdits, type WrittenByEditors } from './releasededits.js';
 import { writeMoveRecords, type WrittenByMove } from './releasedmoves.js';
+import { jobHeaders, type Peer, writePoolRecords, type WrittenWithPools } from './releasedpools.js';
 import { type ReleasedRelay, releases, releasesFrom, startReleasedRelay } from './releasedprograms.js';
 import { attachment, pushFlags, type Role, writeRecords, type Written } from './releasedwriter.js';
+import { edit } from './yjskit.js';
 
 type NewClient = (options: Partial<ClientOptions> & { identity: Identity }) => Client | Promise<Client>;
 type Writer<W> = (sdk: FullSDK, relay: ReleasedRelay, service: PushService, dir: string) => Promise<W>;
+type StorageName = Role | Device | Party | Peer | Editor | 'mover';
 
 /** Connects a client to its storage in a directory. */
-async function resume(t: TestContext, dir: string, role: Role | Device | Party | 'mover', create: NewClient) {
+async function resume(t: TestContext, dir: string, role: StorageName, create: NewClient) {
   chmodSync(join(dir, role), 0o700);
   const storage = await FileStorage.open(join(dir, role));
   const client = await create({ storage, identity: (await loadIdentity(storage))! });
@@ -344,5 +353,103 @@ for (const commit of releasesFrom('0536fc56')) {
     assert.deepEqual(await mover.client.announceMove(group, atFormer, destination.url), [removed]);
     assert.deepEqual(group.members.toSorted(), [kept, newcomer].toSorted());
     assert.deepEqual(mover.errors, []);
+  });
+}
+
+/** Starts a worker of a pool, and returns it with the body and the attempt of each job that it has run. */
+async function startWorker(relay: Relay, { recoveryKeys, producer }: WrittenWithPools) {
+  const worker = idleClient(relay, { identity: await parseRecoveryKey(recoveryKeys.pool), pool: true });
+  const runs: [string, number][] = [];
+  const service = new Service(worker, allow(producer));
+  service.handle('work', ({ text, attempt, headers }) => {
+    assert.deepEqual({ ...headers }, jobHeaders);
+    runs.push([text, attempt]);
+  });
+  service.run();
+  await worker.connect();
+  return { worker, runs };
+}
+
+for (const commit of releasesFrom('68a70bdd')) {
+  test(`the letters and the job that ${commit} has queued with letter keys open whole`, async (t) => {
+    const { written, dir } = recorded<WrittenWithPools>(t, `pools-${commit}`);
+    const relay = await FakeRelay.start();
+    const reader = await resume(t, dir, 'reader', (options) => relay.client(options));
+    const letters = collect(reader.client, 'message');
+    const toReader = await relay.conn();
+    relay.behave.onFrame = (frame, conn) => {
+      if (!isLetter(frame.type)) return;
+      toReader.send(frame.type, frame);
+      conn.receipt(frame.id, ReceiptStatus.handed);
+    };
+    const producer = await resume(t, dir, 'producer', (options) => relay.client(options));
+
+    await until(() => letters.length === 3);
+    assert.deepEqual(letters.slice(0, 2).map(({ text }) => text), ['first in the outbox', 'second in the outbox']);
+    const job = parse(letters[2]!)!;
+    assert.deepEqual([job.from, job.subject, { ...job.headers }, job.text], [written.producer, 'work', jobHeaders, 'queued']);
+    assert.deepEqual([producer.errors, reader.errors], [[], []]);
+  });
+
+  test(`a pool, letters with letter keys and a former card of ${commit} outlast an upgrade`, async (t) => {
+    const { written, dir, relay } = await upgraded(t, commit, writePoolRecords);
+    const start = (peer: Peer) => resume(t, dir, peer, (options) => idleClient(relay, options));
+
+    // The producer empties its outbox, and is gone before anybody could ask it to seal a letter again.
+    const producer = await start('producer');
+    await producer.client.shutdown();
+    const reader = await start('reader');
+    const letters = collect(reader.client, 'message');
+    await until(() => letters.length === 5);
+    assert.deepEqual(letters.slice(0, 4).map(({ text }) => text), [
+      'first at the relay', 'second at the relay', 'first in the outbox', 'second in the outbox',
+    ]);
+
+    const newDevice = await newClient(relay, { identity: await parseRecoveryKey(written.recoveryKeys.sharer), sharedIdentity: true });
+    const inherited = collect(newDevice, 'message');
+    await until(() => inherited.length > 0);
+    assert.equal(inherited[0]!.text, 'to the former card');
+
+    const { worker, runs } = await startWorker(relay, written);
+    const sender = await newClient(relay, { identity: (await loadIdentity(producer.storage))! });
+    await new Service(sender).submit(worker.key, 'work', 'finished', { idempotencyKey: 'finished', until: 'read' });
+    const dead: DeadLetter[] = [];
+    for await (const job of deadLetters(worker)) dead.push(job);
+    assert.deepEqual(dead.map(({ cause, letter }) => [cause, parse(letter!)!.text]), [['attempts', 'dead']]);
+    await revive(worker, dead[0]!);
+    await until(() => runs.length === 3);
+    assert.deepEqual(runs.toSorted(), [['dead', 1], ['requested', 1], ['waiting', 1]], 'without the finished job');
+    assert.deepEqual([producer.errors, reader.errors], [[], []]);
+  });
+
+  test(`the refused edits that ${commit} wrote open whole`, async (t) => {
+    const { written, dir } = recorded<WrittenByEditors>(t, `edits-${commit}`);
+    for (const editor of editors) {
+      const { client } = await resume(t, dir, editor, async (options) => (await FakeRelay.start()).client(options));
+      const doc = new Y.Doc();
+      const provider = new SottoProvider(client, client.group(written.group), 'notes', doc);
+      provider.on('error', () => undefined); // the fake relay has no logs
+      t.after(() => provider.destroy());
+      await until(() => provider.refused && doc.getMap('edits').size > 0);
+      assert.deepEqual([doc.getMap('edits').toJSON(), client.group(written.group).canWrite], [{ [editor]: 'edited' }, true]);
+      client.disconnect(); // or closing would wait for the fake relay
+    }
+  });
+
+  test(`the refused edits of ${commit} wait for sendAgain after an upgrade`, async (t) => {
+    const { written, dir, relay } = await upgraded(t, commit, writeRefusedEdits);
+    const open = async (name: Editor) => {
+      const { client } = await resume(t, dir, name, (options) => idleClient(relay, options));
+      return edit(t, { client, group: client.group(written.group) });
+    };
+    const [first, second] = [await open('open'), await open('closed')];
+    for (const { provider } of [first, second]) await assert.rejects(provider.flush(), { detail: 'read-only' });
+
+    await first.provider.sendAgain();
+    await until(() => second.doc.getMap('edits').has('open'));
+    assert.equal(first.doc.getMap('edits').has('closed'), false);
+    await second.provider.sendAgain();
+    await until(() => first.doc.getMap('edits').has('closed'));
+    assert.deepEqual(first.doc.getMap('edits').toJSON(), { open: 'edited', closed: 'edited' });
   });
 }
