@@ -9,7 +9,7 @@ import {
   auditPage, browser, buildSotto, launch, loadPushService, loadSDK, Person, png, programAt, Relay,
 } from './kit.mjs';
 import { comeWithPushes, pushReceiver, subscribed, turnOn, until } from './pushkit.mjs';
-import { Installation, latest, releasedPage, releases, releasesFrom } from './releasekit.mjs';
+import { Installation, releases, releasesFrom } from './releasekit.mjs';
 
 const phoneSize = { viewport: { width: 390, height: 760 } };
 const frameTypes = { append: 0x30 };
@@ -42,11 +42,10 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
     return Object.assign(p, { name });
   }
 
-  test('a phone and a laptop chat with a friend and a released page, and a recovery key brings it all back', async (t) => {
+  test('a phone and a laptop chat with two friends, and a recovery key brings it all back', async (t) => {
     const [phone, laptop, bob, gran] = await Promise.all([
-      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), releasedPage(chromium, relay, latest),
+      come(t, 'Ann', phoneSize), come(t, 'nobody'), come(t, 'Bob'), come(t, 'Gran'),
     ]);
-    t.after(() => gran.context.close());
     const [toBob, toAnn] = [`chats/${bob.key}`, `chats/${phone.key}`];
     let family;
 
@@ -132,7 +131,7 @@ describe('one person on several devices', { skip: !existsSync(browser) && `there
       for (const p of [phone, laptop]) await p.go(toBob);
     });
 
-    await t.test('the released page chats with both devices and with the friend', async () => {
+    await t.test('a second friend chats with both devices and with the first', async () => {
       await gran.go(toAnn);
       await gran.sees('hello Gran');
       for (const [p, text] of [[laptop, 'laptop'], [phone, 'phone'], [bob, 'friend']]) {

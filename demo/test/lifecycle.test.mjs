@@ -1,7 +1,6 @@
 // The SDK in a real Chromium: in tabs that are frozen, in a service worker, and behind a login cookie.
 
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,29 +9,16 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { browser, buildSotto, launch, Relay, scratch } from './kit.mjs';
+import { browser, buildSotto, launch, Relay } from './kit.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const release = '0536fc56';
 const page = "import * as a from './index.js'; import * as b from './json/index.js'; window.sotto = { ...a, ...b };";
 
 let chromium, relay, site, sdk;
 
-function bundle(contents, dir, options = {}) {
-  const stdin = { contents, resolveDir: join(dir, 'sdk/js/src') };
+function bundle(contents, options = {}) {
+  const stdin = { contents, resolveDir: join(root, 'sdk/js/src') };
   return build({ stdin, bundle: true, write: false, nodePaths: [join(root, 'sdk/js/node_modules')], ...options });
-}
-
-/** Returns the bundle of the released SDK, or undefined in a checkout without its commit. */
-async function releasedSDK() {
-  const dir = scratch();
-  try {
-    execFileSync('git', ['archive', '-o', join(dir, 'src.tar'), release, 'sdk/js/src'], { cwd: root });
-  } catch {
-    return undefined;
-  }
-  execFileSync('tar', ['xf', 'src.tar'], { cwd: dir });
-  return (await bundle(page, dir)).outputFiles[0].text;
 }
 
 /** Serves scripts, and passes WebSockets to the relay. While `refusal` is set, that status is the only answer. */
@@ -68,10 +54,10 @@ class Site {
 }
 
 /** Opens a tab with a connected `client`, whose listener notes texts in `got`, and waits at "slow" for `finish()`. */
-async function openTab(context, { script = sdk, json = false } = {}) {
+async function openTab(context, { json = false } = {}) {
   const tab = await context.newPage();
   await tab.goto(site.url);
-  await tab.evaluate(script);
+  await tab.evaluate(sdk);
   tab.key = await tab.evaluate(async (dialect) => {
     const storage = new sotto.IndexedDBStorage();
     const options = { url: `ws://${location.host}/${dialect}`, storage, identity: await sotto.loadOrCreateIdentity(storage) };
@@ -163,7 +149,7 @@ async function twoUsers(t) {
 
 describe('in Chromium', { skip: !existsSync(browser) }, () => {
   before(async () => {
-    sdk = (await bundle(page, root)).outputFiles[0].text;
+    sdk = (await bundle(page)).outputFiles[0].text;
     [relay, site] = [new Relay(buildSotto()), new Site()];
     [chromium] = await Promise.all([launch(), relay.start(), site.start()]);
   });
@@ -260,23 +246,6 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await until(second, 'client.groups.length === 1');
   });
 
-  test('a tab with the released SDK and a current one take over from each other', async (t) => {
-    const script = await releasedSDK();
-    if (script === undefined) return t.skip(`the checkout lacks the commit ${release}`);
-    const { context, send } = await twoUsers(t);
-    const current = await openTab(context);
-    const released = await openTab(context, { script });
-    let wake = await stop['suspended without notice'](current);
-    await send(current, 'one', 'read');
-    await wake();
-    await until(current, 'client.connected && client.secondary');
-    wake = await stop['suspended without notice'](released);
-    await send(current, 'two', 'read');
-    await wake();
-    await until(released, 'client.connected && client.secondary');
-    assert.deepEqual([await got(released), await got(current)], [['one'], ['two']]);
-  });
-
   test('json: the first tab returns while the second one is frozen, and waits again when that wakes', async (t) => {
     const { context } = await twoUsers(t);
     const first = await openTab(context, { json: true });
@@ -317,7 +286,7 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
         return [(await letter).text, (await letter).suite, answer, (await fingerprint(client.key)).split(' ').length];
       }
       addEventListener('message', (event) => event.waitUntil(run().catch(String).then((result) => event.source.postMessage(result))));`;
-    const { outputFiles, metafile } = await bundle(worker, root, { format: 'esm', splitting: true, outdir: '/', metafile: true });
+    const { outputFiles, metafile } = await bundle(worker, { format: 'esm', splitting: true, outdir: '/', metafile: true });
     for (const file of outputFiles) site.scripts.set(file.path, file.text);
     const { context } = await twoUsers(t);
     const tab = await context.newPage();

@@ -1,4 +1,4 @@
-// Moves of a group whose members run different programs, including those of the latest release.
+// Moves of a group whose members run different programs.
 
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
@@ -7,10 +7,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { browser, buildSotto, launch, Person, Relay, scratch } from './kit.mjs';
 import { buildTestProgram, Process, releasedProgram, User } from './programkit.mjs';
-import { latest } from './releasekit.mjs';
 
 const current = buildSotto();
-const released = await releasedProgram(latest);
 
 const address = (relay) => `ws://127.0.0.1:${relay.port}`;
 const linesOf = ({ stdout }) => stdout.split('\n').slice(0, -1);
@@ -18,14 +16,15 @@ const isPost = (text) => text !== undefined && !/^This group has (moved|returned
 const postsOf = (reader) => linesOf(reader).map((line) => JSON.parse(line).text).filter(isPost);
 const newPosts = async (user) => postsOf(await user.runs('read team --json'));
 
-/** Starts two relays, and returns them with a user at the first for each of the programs. */
-async function setUp(t, programs, homeArgs = []) {
+/** Starts two relays, and returns them with a number of users at the first. */
+async function setUp(t, count, homeArgs = []) {
   const other = new Relay(current);
   await other.start();
   const home = new Relay(current, ['--demo-relay', other.url, ...homeArgs]);
   await home.start();
   t.after(() => Promise.all([home.stop(), other.stop()]));
-  return [home, other, ...(await Promise.all(programs.map((program) => User.come(t, program, home))))];
+  const users = await Promise.all(Array.from({ length: count }, () => User.come(t, current, home)));
+  return [home, other, ...users];
 }
 
 async function createTeam(owner, ...members) {
@@ -45,36 +44,35 @@ function jobOf(user, relay) {
 
 const inChromium = { skip: !existsSync(browser) && `there is no ${browser}` };
 
-test('the program, a bot, the messenger and a release move and return, without the removed members', inChromium, async (t) => {
+test('the program, a bot and the messenger move and return, without the removed members', inChromium, async (t) => {
   const [chromium, botProgram] = await Promise.all([launch(), buildTestProgram('movingbot')]);
   t.after(() => chromium.close());
-  const [home, other, owner, admin, old, member, botUser, ...outcasts] =
-    await setUp(t, [current, current, released, current, current, current, released, current]);
+  const [home, other, owner, admin, poster, member, botUser, ...outcasts] = await setUp(t, 8);
   const page = await Person.come(chromium, home);
-  const group = await createTeam(owner, admin, old, member, ...outcasts);
+  const group = await createTeam(owner, admin, poster, member, ...outcasts);
   for (const { key } of [page, botUser]) await owner.runs('group invite team', key);
   await owner.runs('group promote team', admin.key);
   await page.join(group);
   const bot = new Process(t, botProgram, [botUser.env.SOTTO_IDENTITY, address(home), group], botUser.env);
   const follower = member.start('read team --json --follow --last 100');
   const confirmed = [];
-  const readBy = new Map([owner, admin, old, ...outcasts].map((user) => [user, []]));
+  const readBy = new Map([owner, admin, poster, ...outcasts].map((user) => [user, []]));
   const removed = [];
 
   async function everybodyPostsAndReads(round) {
-    await old.runs('post team -m', `release ${round}`);
+    await poster.runs('post team -m', `program ${round}`);
     await page.say(`page ${round}`);
     await page.sees(`page ${round}`, /\d:\d\d/);
     await owner.runs('post team -m', `ping ${round}`);
     const last = `pong ${round}`;
-    confirmed.push(`release ${round}`, `page ${round}`, `ping ${round}`, last);
+    confirmed.push(`program ${round}`, `page ${round}`, `ping ${round}`, last);
     await Promise.all([bot.prints(`${last}\n`), follower.prints(last), page.sees(last)]);
     assert.deepEqual(linesOf(bot).filter(isPost), confirmed);
     assert.deepEqual(postsOf(follower), confirmed);
     assert.deepEqual((await page.page.locator('.said').allTextContents()).filter(isPost), confirmed);
     for (const [user, posts] of readBy) {
       posts.push(...(await newPosts(user)));
-      assert.deepEqual(posts, confirmed, user.program);
+      assert.deepEqual(posts, confirmed);
     }
   }
 
@@ -141,7 +139,7 @@ test('a JWT that may only write logs learns of a signed move', async (t) => {
   const secret = 'Xq4vLm8tRz2kWd6nHc9sBf3yPg7jUa5e';
   const file = join(scratch(), 'secret');
   writeFileSync(file, secret, { mode: 0o600 });
-  const [home, other, owner, member] = await setUp(t, [current, current], ['--jwt-secret', file]);
+  const [home, other, owner, member] = await setUp(t, 2, ['--jwt-secret', file]);
   for (const { env } of [owner, member]) env.SOTTO_TOKEN = signJWT(secret, {});
   await createTeam(owner, member);
   const writers = [member, jobOf(member, home)];
@@ -157,7 +155,7 @@ test('a JWT that may only write logs learns of a signed move', async (t) => {
 });
 
 test('a link from before a move is refused when its maker receives at the former relay', async (t) => {
-  const [, other, owner, newcomer] = await setUp(t, [current, current]);
+  const [, other, owner, newcomer] = await setUp(t, 2);
   await createTeam(owner);
   const [link] = linesOf(await owner.runs('group invite team'));
   await owner.runs('group move team', address(other));

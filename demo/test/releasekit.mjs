@@ -15,9 +15,6 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203', 'fa4b8bfe', '0536fc56', '68a70bdd'];
 export const releasesFrom = (first) => releases.slice(releases.indexOf(first));
 
-/** The only release whose page and programs must work beside the current ones. */
-export const latest = releases.at(-1);
-
 /** Copies a folder of a release out of the Git history, and returns the copy's path. */
 function checkOut(release, folder) {
   const dir = scratch();
@@ -27,7 +24,7 @@ function checkOut(release, folder) {
 }
 
 /** Opens the page as a release has built it. */
-export async function releasedPage(chromium, relay, release) {
+async function releasedPage(chromium, relay, release) {
   const dist = checkOut(release, 'demo/dist');
   const p = new Person();
   p.relay = { url: `${relay.url}demo/` };

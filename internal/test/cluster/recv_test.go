@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/pgtest"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
@@ -21,10 +20,6 @@ func TestRecvGetsAllWaitingMail(t *testing.T) {
 	t.Parallel()
 	type server = *servetest.Process
 	for name, start := range map[string]func(*testing.T) (senders, recipients server){
-		"released relay": func(t *testing.T) (server, server) {
-			old := servetest.ServeWith(t, compat.Program(t))
-			return old, old
-		},
 		"cluster": func(t *testing.T) (server, server) {
 			nodes := servetest.StartCluster(t, servetest.Thrice(pgtest.Shared(t).URL()))
 			return nodes[0], nodes[1]

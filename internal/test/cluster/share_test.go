@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
 )
@@ -168,16 +167,13 @@ func TestFileThatIsTooLargeForTheTargetIsLeftOut(t *testing.T) {
 	assert.Empty(t, bob.stages())
 }
 
-func TestReleasedShareAndGet(t *testing.T) {
+func TestShareOfSparseFileAndStream(t *testing.T) {
 	t.Parallel()
-	released := compat.Program(t)
-	relay, program := servetest.ServeWith(t, released, slowRelay...), servetest.Program(t)
-	for _, programs := range [][2]string{{released, program}, {program, released}} {
-		ann, bob := newPerson(t, programs[0]), newPerson(t, programs[1])
-		data := ann.withFolder(1 << 20)
-		require.NoError(t, os.Truncate(filepath.Join(ann.home, "top", "sub", "file"), 2<<20))
-		startSharing(relay, ann, bob, "top", "-", "-m", "hello").exits(t, 0, 0)
-		bob.has("top/link", append(data, make([]byte, 1<<20)...))
-		bob.has("stdin", []byte("piped"))
-	}
+	relay, program := servetest.Serve(t), servetest.Program(t)
+	ann, bob := newPerson(t, program), newPerson(t, program)
+	data := ann.withFolder(1 << 20)
+	require.NoError(t, os.Truncate(filepath.Join(ann.home, "top", "sub", "file"), 2<<20))
+	startSharing(relay, ann, bob, "top", "-", "-m", "hello").exits(t, 0, 0)
+	bob.has("top/link", append(data, make([]byte, 1<<20)...))
+	bob.has("stdin", []byte("piped"))
 }

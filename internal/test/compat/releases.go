@@ -2,9 +2,7 @@ package compat
 
 import (
 	"archive/zip"
-	"crypto/sha256"
 	"flag"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -72,25 +70,24 @@ func unpackFolder(t *testing.T, commit, folder string) string {
 
 var enabled = flag.Bool("release", false, "build the released programs from the Git history and test against them")
 
-// Program returns the path of the latest release's program, the only one that must work beside the current code.
+// Program returns the path of the latest release's program, for tests of an upgrade in which it meets the current code.
 // It skips the test unless the flag -release is set.
-func Program(t *testing.T) string { return build(t, Latest, "") }
+func Program(t *testing.T) string { return build(t, Latest) }
 
 // All runs test as a subtest for each of the commits, with the path of that release's program. It is for tests in which the
 // release writes and stops, and the current code then opens its data. The subtests are skipped unless the flag -release is set.
 func All(t *testing.T, commits []string, test func(t *testing.T, program string)) {
 	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) { test(t, build(t, commit, "")) })
+		t.Run(commit, func(t *testing.T) { test(t, build(t, commit)) })
 	}
 }
 
 // building keeps parallel tests from compiling the same release at once.
 var building sync.Mutex
 
-// build builds a main package against a commit, and returns the program's path. source is the package's source, or
-// empty for cmd/sotto. Since a commit never changes, the program is kept in the user's cache directory, where other
-// test processes may be building it too.
-func build(t *testing.T, commit, source string) string {
+// build builds a commit's cmd/sotto, and returns the program's path. Since a commit never changes, the program is kept
+// in the user's cache directory, where other test processes may be building it too.
+func build(t *testing.T, commit string) string {
 	if !*enabled {
 		t.Skip("needs -release")
 	}
@@ -101,10 +98,6 @@ func build(t *testing.T, commit, source string) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(cache, "sotto-releases", commit)
-	pkg := "./cmd/sotto"
-	if source != "" {
-		program, pkg = fmt.Sprintf("%s-%.8x", program, sha256.Sum256([]byte(source))), "./cmd/peer"
-	}
 	if _, err := os.Stat(program); err == nil {
 		return program
 	}
@@ -112,9 +105,8 @@ func build(t *testing.T, commit, source string) string {
 		t.Fatalf("commit %s is missing; use a Git clone with its history (git fetch --unshallow): %v: %s", commit, err, out)
 	}
 	const script = `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2" &&
-		if [ -n "$5" ]; then mkdir "$2/$4" && printf %s "$5" >"$2/$4/main.go"; fi &&
-		go build -C "$2" -buildvcs=false -ldflags=-w -o "$3.$$" "$4" && mv "$3.$$" "$3"`
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", commit, t.TempDir(), program, pkg, source).CombinedOutput(); err != nil {
+		go build -C "$2" -buildvcs=false -ldflags=-w -o "$3.$$" ./cmd/sotto && mv "$3.$$" "$3"`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", commit, t.TempDir(), program).CombinedOutput(); err != nil {
 		t.Fatalf("building %s: %v: %s", commit, err, out)
 	}
 	return program

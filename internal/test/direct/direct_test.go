@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/sotto-relay/sotto/internal/test/compat"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/testenv/netns"
 	"github.com/sotto-relay/sotto/internal/testenv/servetest"
@@ -251,17 +250,4 @@ func TestOptIn(t *testing.T) {
 		require.Greater(t, len(clientSockets()), 1)
 		require.True(t, isContacted())
 	})
-}
-
-func TestReleasedPeerHasADirectPath(t *testing.T) {
-	t.Parallel()
-	program := compat.Program(t)
-	w := withSTUN(t)
-	for released := range 2 {
-		server, client := w.oneLAN(netns.Link{})
-		[]*user{server, client}[released].program = program
-		tu := w.tunnel(server, client)
-		tu.awaitDirect()
-		require.NoError(t, tu.finish())
-	}
 }

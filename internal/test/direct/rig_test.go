@@ -26,7 +26,7 @@ const (
 	saysRelayed = "through the relay"
 )
 
-// A user runs a version of the program on a host, with a home directory of their own.
+// A user runs the program on a host, with a home directory of their own.
 type user struct {
 	*netns.Host
 	t             *testing.T

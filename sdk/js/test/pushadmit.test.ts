@@ -19,7 +19,7 @@ import { World } from './historykit.js';
 import { Browser, type PushWorld } from './pushbrowser.js';
 import { fakeUser } from './pushkit.js';
 import { PushService } from './pushservice.js';
-import { buildPeer, closeClients, idleClient, newClient, next, scratch, startRelay, until, WebSocket } from './relay.js';
+import { buildPeer, closeClients, idleClient, newClient, next, scratch, startRelay, until } from './relay.js';
 
 const token = 's3cret-0123456789abcdef';
 let open: PushWorld;
@@ -104,8 +104,8 @@ async function openPage(browser: Browser, link: Link) {
   return { client, links, group, used: async () => (await links.list(group))[0]!.used };
 }
 
-async function firstPost(client: Client, group: Group, openWith = openLog): Promise<string | undefined> {
-  for await (const { items } of (await openWith(client, group, 'chat')).read()) {
+async function firstPost(client: Client, group: Group): Promise<string | undefined> {
+  for await (const { items } of (await openLog(client, group, 'chat')).read()) {
     if (items.length > 0) return Buffer.from(items[0]!).toString();
   }
   return undefined;
@@ -149,17 +149,6 @@ for (const isPrivate of [false, true]) {
     assert.deepEqual([await browser.notified(push), changes], [['joined'], []], 'a repeated push');
   });
 }
-
-test('the worker admits a newcomer of 0536fc56', async (t) => {
-  const [{ browser, link }, old] = await Promise.all([maker(), loadFullSDK('0536fc56')]);
-  const client = new old.Client({ url: open.relay.url, WebSocket, identity: await old.Identity.generate() });
-  t.after(() => client.close());
-  const links = new old.Links(client);
-  await client.connect();
-  const request = await links.join(link.url);
-  assert.deepEqual(await browser.notified(), ['joined']);
-  assert.equal(await firstPost(client, await request.wait(), old.openLog), 'history');
-});
 
 test('a reader gets in by a link as a guest', async () => {
   const { browser, link } = await maker({ world: withGuests, readOnly: true });

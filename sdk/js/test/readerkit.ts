@@ -51,15 +51,15 @@ export function skipOwnCheck({ client: { logPort } }: Person): void {
   logPort.view = async (...args) => ({ ...(await view(...args)), canWrite: () => true });
 }
 
-/** Starts a relay that `replace` exchanges for an empty one with the same key, which may run another program. */
-export async function replaceableRelay(t: TestContext): Promise<Relay & { replace(program?: string): Promise<void> }> {
+/** Starts a relay that `replace` exchanges for an empty one with the same key. */
+export async function replaceableRelay(t: TestContext): Promise<Relay & { replace(): Promise<void> }> {
   const port = await freePort();
   const flags = ['--identity', join(scratch(), 'identity'), '--log-level', 'error'];
   let relay = await startRelay(flags, port);
   t.after(() => relay.stop('SIGKILL'));
-  const replace = async (program?: string) => {
+  const replace = async () => {
     await relay.stop('SIGKILL');
-    relay = await startRelay(flags, port, program);
+    relay = await startRelay(flags, port);
   };
   return { ...relay, replace };
 }

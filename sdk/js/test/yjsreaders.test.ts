@@ -3,14 +3,16 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test, type TestContext } from 'node:test';
 import * as Y from 'yjs';
+import { encodeItems, setEntryHead } from '../src/history/frames.js';
 import { MemoryStorage, type SottoError } from '../src/index.js';
+import { utf8 } from '../src/util/bytes.js';
+import { decodeFrame, encodeFrame } from '../src/wire/frame.js';
 import { SottoProvider } from '../src/yjs/index.js';
-import { changingCapabilities, withoutLetters } from './groupsetup.js';
+import { filtered, withoutLetters } from './groupsetup.js';
 import type { Person } from './historykit.js';
-import { expect, open } from './logkit.js';
-import { owner, person, reader, readOnly, replaceableRelay, setWriters, skipOwnCheck } from './readerkit.js';
+import { expect, forge, open, replacing, submit } from './logkit.js';
+import { owner, person, reader, readOnly, replaceableRelay, setWriters } from './readerkit.js';
 import { closeClients, idleClient, startRelay, until } from './relay.js';
-import { releasedProgram } from './releasedprograms.js';
 import { copyOf, edit, entriesOf, eventually, logOf } from './yjskit.js';
 
 const flags = ['--log-level', 'error', '--limit', 'brep-connect-rate=1000'];
@@ -319,29 +321,44 @@ test("what Yjs deletes after concurrent formatting is not a reader's edit", asyn
   await assert.rejects(viewer.provider.flush(), readOnly);
 });
 
-test("if a relay stores a reader's entries, a post is marked, and an edit is dropped", async (t) => {
-  const host = await replaceableRelay(t);
-  // The relay of d6342203 stands in for a relay that claims to refuse the writes of readers, but does not.
-  const deceived = { WebSocket: changingCapabilities((said) => ({ ...said, features: [...said.features, 'readers'] })) };
-  const ann = await owner(host, deceived);
-  const eve = await reader(host, ann, deceived);
+/** Returns a group with a dismissed writer, and a function with which the relay seems to store an entry of hers. */
+async function withHostileRelay() {
+  let tamper = (frame: Buffer) => frame;
+  const WebSocket = filtered((f, pass) => pass(decodeFrame(new Uint8Array(tamper(Buffer.from(encodeFrame(f)))))));
+  const ann = await owner(relay, { WebSocket });
+  const eve = await reader(relay, ann);
   await setWriters(ann, eve);
   await setWriters(ann);
-  const newcomer = await reader(host, ann, deceived); // which knows only roughly when that was
-  await until(() => eve.group.members.length === 2);
-  await host.replace(await releasedProgram('d6342203'));
+  const newcomer = await reader(relay, ann, { WebSocket }); // which knows only roughly when that was
+  await until(() => eve.group.members.length === 2 && eve.group.epoch === ann.group.epoch);
+
+  // The real relay stores an entry of the owner, which the others then get as the reader's.
+  const storeAsReader = async (item: Uint8Array) => {
+    const body = encodeItems([new Uint8Array(item)]);
+    setEntryHead(body, new Uint8Array(8), 1, Date.now(), true);
+    const placeholder = await forge(ann, body);
+    tamper = replacing(placeholder, await forge(eve, body));
+    await submit(ann, placeholder);
+  };
+  return { ann, newcomer, storeAsReader };
+}
+
+test("if a relay stores a reader's entry, it is marked", async () => {
+  const { ann, storeAsReader } = await withHostileRelay();
+  await storeAsReader(utf8('hers'));
+  await expect(await open(ann, true), '', 'FORMER hers');
+});
+
+test("if a relay stores a reader's edit, it is dropped", async (t) => {
+  const { ann, newcomer, storeAsReader } = await withHostileRelay();
   const editor = edit(t, ann);
   const viewer = edit(t, newcomer);
   await editor.type('ours');
   await viewer.shows('ours');
-  await assert.rejects((await open(eve)).append('honest'), readOnly);
-  skipOwnCheck(eve);
-  await (await open(eve)).append('hers');
-  await expect(await open(ann), '', 'FORMER hers');
 
   const forged = new Y.Doc();
   forged.getText().insert(0, 'hers');
-  await (await logOf(eve)).append(Y.encodeStateAsUpdate(forged));
+  await storeAsReader(Y.encodeStateAsUpdate(forged));
   await until(() => [ann, newcomer].every((p) => /made as a reader/.test(p.errors.join())));
   await viewer.shows('ours');
   await editor.shows('ours');
