@@ -43,8 +43,8 @@ func (p *person) run(args ...string) []byte {
 }
 
 // follow receives until the test ends. It returns a function that reads the next line of output.
-func (p *person) follow(at *servetest.Process, flags ...string) (next func() string) {
-	recv := p.command(append([]string{"recv", "--follow", "--dir", "files", "--relay", at.URL()}, flags...)...)
+func (p *person) follow(url string) (next func() string) {
+	recv := p.command("recv", "--follow", "--dir", "files", "--relay", url)
 	stdout, err := recv.StdoutPipe()
 	require.NoError(p.t, err)
 	require.NoError(p.t, recv.Start())

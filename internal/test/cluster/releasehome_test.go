@@ -55,7 +55,7 @@ func TestReleasedHomeDirectory(t *testing.T) {
 		assert.Contains(t, string(ann.run("share", "--list")), "notes")
 		ann.run("share", "--revoke", link)
 		assert.Empty(t, ann.run("share", "--list"))
-		nextLine := ann.follow(relay)
+		nextLine := ann.follow(relay.URL())
 		assert.Contains(t, nextLine(), "a letter")
 	})
 }

@@ -41,7 +41,7 @@ func TestReleasedSchema(t *testing.T) {
 		alice.program = servetest.Program(t)
 		bob.program = servetest.Program(t)
 		alice.run("send", "--relay", current.URL(), "--until", "stored", "-m", "a new letter", bob.address)
-		next := bob.follow(current)
+		next := bob.follow(current.URL())
 		assert.Contains(t, next(), "an old letter")
 		assert.Contains(t, next(), "a new letter")
 		if hasGroups {
