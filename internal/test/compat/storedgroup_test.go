@@ -50,8 +50,13 @@ func checkHostedGroup(t *testing.T, r *rig, commit string) {
 	for _, who := range []*crypto.Identity{owner, admin, member} {
 		rows := r.listGroups(who)
 		require.Len(t, rows, 1)
-		used := who == owner || commit != "a673ede" // which did not record who has used a group
-		assert.Equal(t, logs.GroupRow{Owner: owner.Public(), ID: id, Roster: rows[0].Roster, Used: used}, rows[0])
+		want := logs.GroupRow{Owner: owner.Public(), ID: id, Roster: rows[0].Roster, Used: true}
+		if commit == "a673ede" && who != owner {
+			// That release did not record who has used a group, so the row is the key's first invitation.
+			want.Used = false
+			want.Rank = 1
+		}
+		assert.Equal(t, want, rows[0])
 	}
 	assert.Empty(t, r.listGroups(removed))
 
