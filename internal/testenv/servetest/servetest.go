@@ -97,12 +97,11 @@ type Process struct {
 // Serve starts the program, and kills it at the end of the test. Without --data or --cluster, the relay is in memory.
 func Serve(t testing.TB, args ...string) *Process { return ServeWith(t, Program(t), args...) }
 
-// ServeWith is like Serve for any version of the program.
+// ServeWith is like Serve for any version of the program. Before 68a70bdd, that needs --data or --cluster.
 func ServeWith(t testing.TB, path string, args ...string) *Process {
 	p := &Process{t: t, path: path, Addr: testenv.FreeAddress(t), Metrics: testenv.FreeAddress(t)}
 	p.Args = append([]string{"serve", "--listen", p.URL(), "--metrics", p.Metrics}, args...)
-	hasStore := slices.Contains(args, "--data") || slices.Contains(args, "--cluster")
-	if !hasStore && path == Program(t) { // a released program is in memory by default, and lacks the flag
+	if !slices.Contains(args, "--data") && !slices.Contains(args, "--cluster") {
 		p.Args = append(p.Args, "--memory")
 	}
 	t.Cleanup(func() {
