@@ -143,7 +143,11 @@ func TestReleasedGuests(t *testing.T) {
 		}
 		assert.Equal(t, map[crypto.PublicKey]bool{guest.Public(): false, promoted.Public(): true}, isPromoted)
 		conn := must(d.node.Dialer("brep")(d.ctx))
-		assert.Len(t, listGroups(t, conn, guest), 1, "without the group that it has left")
+		hasLeft := make(map[crypto.PublicKey]bool)
+		for _, row := range listGroups(t, conn, guest) {
+			hasLeft[row.Owner] = row.Left
+		}
+		assert.Equal(t, map[crypto.PublicKey]bool{sponsor.Public(): false, neighbour.Public(): true}, hasLeft)
 
 		d.revokeSponsorToken()
 		_, err := d.login(client.Config{Identity: guest})
