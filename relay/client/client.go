@@ -37,13 +37,13 @@ type Client struct {
 
 	cfg    Config
 	mode   mode.Mode
-	logger *slog.Logger // unlike that of cfg, it also takes the reason why the Client has ended
+	logger *slog.Logger // Unlike cfg.Logger, logger does not filter out the reason why the Client has ended.
 	life   *lifetime
-	done   chan struct{} // closed when all goroutines have ended
+	done   chan struct{} // done is closed when all goroutines have ended.
 	count  *counters
 
 	work            drain.Work
-	flushedFailures atomic.Uint64 // how many failures of work.Queue have been reported by Flush
+	flushedFailures atomic.Uint64 // flushedFailures counts the failures of work.Queue that Flush has reported.
 
 	out         *outbox.Outbox
 	seen        *store.Seen
@@ -123,7 +123,7 @@ func New(ctx context.Context, config *Config) (*Client, error) {
 func (c *Client) awaitReady(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cards.Patience)
 	defer cancel()
-	_, _ = c.connections.Await(ctx) // waits for the capabilities
+	_, _ = c.connections.Await(ctx) // This waits for the relay's capabilities.
 	c.cards.AwaitFirst(ctx, c.life)
 	if c.cfg.Store == nil && !c.mode.IsSecondary() {
 		c.groups.driver.CatchUp(ctx)
@@ -272,8 +272,8 @@ func (c *Client) run() {
 	background.Go(c.receiver.notices.run)
 	background.Go(c.groups.run)
 	defer func() {
-		c.life.cancel()              // already done, unless run panics
-		c.receiver.in.Close(c.Err()) // after everything that was read is in it
+		c.life.cancel()              // The lifetime has already been cancelled, unless run panics.
+		c.receiver.in.Close(c.Err()) // By now, the queue has every letter that was read.
 		c.sender.sealer.LetterKeys.Close()
 		background.Wait()
 		c.seen.Flush()
@@ -345,17 +345,17 @@ func (l *lifetime) Reason() error {
 
 // Stats holds counters of incoming traffic since New.
 type Stats struct {
-	Letters uint64 // letters queued for the application
-	Repeats uint64 // duplicate letters that were dropped; not included in Letters
-	Dropped uint64 // messages and publications that were reported to Trace.Dropped
+	Letters uint64 // Letters counts the letters that were queued for the application.
+	Repeats uint64 // Repeats counts the duplicates that were dropped. Letters does not include them.
+	Dropped uint64 // Dropped counts the messages and publications that were reported to Trace.Dropped.
 
 	// Unreadable is the number of letters that wait at the relay because the Client cannot open them (see
 	// [ErrUnreadable]). It counts only the letters that the Client has seen since its latest login. Each part of a
 	// file counts as a letter, and the count stops at 65,536.
 	Unreadable uint64
 
-	Publications uint64 // publications queued for subscriptions and rooms, excluding gaps
-	Missed       uint64 // those of Publications that were discarded from a full buffer
+	Publications uint64 // Publications counts those queued for subscriptions and rooms, without gaps.
+	Missed       uint64 // Missed counts the queued publications that were then discarded from a full buffer.
 }
 
 type counters struct {

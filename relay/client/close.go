@@ -71,7 +71,7 @@ func (c *Client) leavePool(ctx context.Context) {
 	defer context.AfterFunc(conn.Context, cancel)()
 	c.consumer.notices.flush(ctx)
 	c.consumer.worker.leave()
-	_, _ = c.Capabilities(ctx) // the response to any request shows that the earlier frames were read
+	_, _ = c.Capabilities(ctx) // The response to any request shows that the earlier frames were read.
 }
 
 // closeNow ends the Client without waiting for queued messages, and reports whether it was still running.
@@ -79,7 +79,7 @@ func (c *Client) closeNow() bool {
 	c.consumer.notices.awaitReport()
 	c.recordGroups()
 	c.channels.Close(ErrClosed)
-	c.channels.Wait() // channels need the connection to tell their peers
+	c.channels.Wait() // Channels need the connection to tell their peers.
 	wasRunning := c.end(ErrClosed)
 	<-c.done
 	return wasRunning

@@ -22,8 +22,8 @@ import (
 // modified while the Client runs.
 type Config struct {
 	// # The identity and its relay
-	Identity *crypto.Identity // required
-	Dial     transport.Dialer // called again for every reconnect
+	Identity *crypto.Identity // Identity is required.
+	Dial     transport.Dialer // Dial is called again for every reconnect.
 
 	// Address is the name under which the relay's key is recorded, such as its URL without the
 	// query. It is required if Trust is set.
@@ -265,22 +265,22 @@ type Config struct {
 	// letters are checked. If nil, time.Now is used.
 	Now func() time.Time
 
-	Logger *slog.Logger // if nil, slog.Default() is used
-	Trace  *Trace       // optional
+	Logger *slog.Logger // If Logger is nil, slog.Default() is used.
+	Trace  *Trace       // Trace may be nil.
 }
 
 // A Relay is an entry of Config.Relays.
 type Relay struct {
-	Address string            // as Config.Address; required, and different for each relay
-	Dial    transport.Dialer  // required
-	Key     *crypto.PublicKey // as Config.Relay
+	Address string            // Address is like Config.Address. It is required, and must differ for each relay.
+	Dial    transport.Dialer  // Dial is required.
+	Key     *crypto.PublicKey // Key pins the relay's key, as Config.Relay does.
 }
 
 // An Other is an alternative relay in Config.Others. Its key is recorded under its address
 // in that map. It receives the tokens of Config.Credential too.
 type Other struct {
-	Dial  transport.Dialer  // required
-	Relay *crypto.PublicKey // as Config.Relay
+	Dial  transport.Dialer  // Dial is required.
+	Relay *crypto.PublicKey // Relay pins the relay's key, as Config.Relay does.
 }
 
 func (c *Config) check() error {

@@ -30,7 +30,7 @@ var errNotDeadLetter = errors.New("client: the letter is not one of DeadLetters"
 func (c *Client) DeadLetters(ctx context.Context) iter.Seq2[*Letter, error] {
 	return func(yield func(*Letter, error) bool) {
 		page, err := c.listDead(ctx, 0, 0)
-		left := page.Total // bounds the loop, since a job that is revived in it may die again
+		left := page.Total // This bounds the loop, since a job that is revived in it may die again.
 		for err == nil && len(page.Jobs) > 0 {
 			for _, dead := range page.Jobs {
 				l, err := c.openDead(ctx, dead)

@@ -106,7 +106,7 @@ var ErrLater = transfer.ErrLater
 // usable and makes no further attempt (see Config.RetryTimeout); the caller can decide that from Code.
 type RefusedError struct {
 	Code   frame.Code
-	Reason string // an explanation in UTF-8, possibly empty; not to be trusted
+	Reason string // Reason is the relay's explanation, in UTF-8. It may be empty, and cannot be trusted.
 }
 
 func (e *RefusedError) Error() string {

@@ -21,7 +21,7 @@ func (c fileCourier) SendPart(ctx context.Context, to crypto.PublicKey, part cry
 	options := sendOptions{idPrefix: string(o.IDPrefix), until: partStatus[o.Until], quiet: o.Quiet}
 	m, err := c.s.prepare(ctx, to, Content{Content: part}, options)
 	if o.After != nil {
-		<-o.After // the call before this one returns when ctx is done
+		<-o.After // This wait needs no ctx, since the previous call returns when ctx is done.
 	}
 	if err != nil {
 		return nil, err

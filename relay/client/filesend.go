@@ -16,9 +16,9 @@ import (
 // A FileSource describes a file to send. If the content changes during the transfer, that fails
 // with ErrFileChanged. Bytes that are appended beyond Size do no harm.
 type FileSource struct {
-	Name    string      // a base name, without a directory
-	Size    int64       // in bytes, exactly
-	Content io.ReaderAt // required, for an empty file too
+	Name    string      // Name is a base name, without a directory.
+	Size    int64       // Size is the exact size in bytes.
+	Content io.ReaderAt // Content is required, even for an empty file.
 
 	// Transfer is the ID of this transfer of this file to this recipient. If zero, a random ID
 	// is used. Reusing an ID resumes an interrupted transfer, even after a restart of either
@@ -65,7 +65,7 @@ func (c *Client) SendFilePath(ctx context.Context, to crypto.PublicKey, path str
 		return err
 	}
 	defer release()
-	info, err := os.Stat(path) // before Open, which would wait for the writer of a named pipe
+	info, err := os.Stat(path) // This comes before Open, which would wait for the writer of a named pipe.
 	switch {
 	case err != nil:
 		return fmt.Errorf("client: cannot send the file: %w", err)
@@ -90,7 +90,7 @@ type fileTurns struct {
 
 type fileQueue struct {
 	running chan struct{}
-	callers int // running or waiting
+	callers int // callers counts the calls that are running or waiting.
 }
 
 // acquire waits for a turn. When the Client ends, the running transfers fail, and so the others follow.
@@ -147,7 +147,7 @@ func (c *Client) SendOrStoreFile(ctx context.Context, to crypto.PublicKey, f Fil
 		return Queued, err
 	}
 	quota := said.Limits.InboxSenderBytes
-	sealedSize := f.Size + f.Size/25 // padding and headers add less than 4 %
+	sealedSize := f.Size + f.Size/25 // Padding and headers add less than 4 %.
 	mayStore := (quota == 0 || sealedSize <= quota) && c.directory.TakesStoredFiles(ctx, to)
 	switch stored, err := c.sendFile(ctx, to, f, mayStore); {
 	case err != nil:

@@ -17,17 +17,17 @@ var ErrInvalidLink = invite.ErrInvalid
 // Name as untrusted text, and ask the user before joining. Only [Link.URL] reveals its secret. Changing the
 // fields has no effect.
 type Link struct {
-	ID       string // identifies the link among those of its maker; not secret
-	Name     string // of the group, as the maker gives it
-	Relay    string // the relay's URL; may be empty
+	ID       string // ID identifies the link among those of its maker. It is not secret.
+	Name     string // Name is the name that the maker has given for the group.
+	Relay    string // Relay is the relay's URL. It may be empty.
 	RelayKey crypto.PublicKey
 	Owner    crypto.PublicKey
 	Group    crypto.GroupID
-	Maker    crypto.PublicKey // the owner or an admin, whose Client answers requests
+	Maker    crypto.PublicKey // Maker is the owner or an admin, whose Client answers the requests.
 	Expires  time.Time
-	Approval bool // the maker decides on each request
+	Approval bool // Approval means that the maker decides on each request.
 
-	text *string // a pointer, which package fmt does not follow
+	text *string // text is a pointer, so that package fmt does not print the secret.
 }
 
 func linkOf(l *invite.Link, page string) *Link {
@@ -62,13 +62,13 @@ func (l *Link) Pass() string {
 
 // LinkOptions are the terms of a link. The zero value admits one key within 7 days.
 type LinkOptions struct {
-	Name     string        // of the group, for the newcomer; at most 255 bytes
-	Lifetime time.Duration // at most 365 days; zero means 7
-	Uses     int           // how many keys may join, at most 1,000; zero means one
-	Approval bool          // requests wait for Group.Approve
+	Name     string        // Name is the group's name that the newcomer sees. It has at most 255 bytes.
+	Lifetime time.Duration // Lifetime is at most 365 days. Zero means 7 days.
+	Uses     int           // Uses is how many keys may join, at most 1,000. Zero means one.
+	Approval bool          // Approval makes requests wait for Group.Approve.
 
-	Relay string // the URL at which newcomers reach the relay; by default Config.Address, if that is one
-	Page  string // the URL that the link opens; by default the demo of a ws or wss relay
+	Relay string // Relay is the URL at which newcomers reach the relay. The default is Config.Address, if that is a URL.
+	Page  string // Page is the URL that the link opens. The default is the demo of a ws or wss relay.
 }
 
 // NewLink makes a link with which others can ask to join; see [Client.JoinGroup]. The owner and the admins may call
@@ -91,9 +91,13 @@ func (g *Group) NewLink(ctx context.Context, o LinkOptions) (*Link, error) {
 type LinkStatus struct {
 	*Link
 	Uses, Used int
-	Admitted   []JoinRequest // the requests that have taken the uses, in no order; may lack some that other devices answered
-	Err        error         // nil, ErrLinkUsedUp, ErrLinkExpired or ErrLinkRevoked, as far as the Client knows
-	Shared     bool          // the relay has the link in the identity's records, so that all its devices can answer it
+
+	// Admitted lists the requests that have used the link, in no order. It may lack some that other devices answered.
+	Admitted []JoinRequest
+	Err      error // Err is nil, ErrLinkUsedUp, ErrLinkExpired or ErrLinkRevoked, as far as the Client knows.
+
+	// Shared means that the link is in the identity's records at the relay, so that all its devices can answer it.
+	Shared bool
 }
 
 // Links returns the links that this identity has made for the group, in the order of their expiry. Each is
@@ -119,9 +123,9 @@ func (g *Group) RevokeLink(ctx context.Context, id string) error {
 type JoinRequest struct {
 	Owner crypto.PublicKey
 	Group crypto.GroupID
-	Link  string // its ID
+	Link  string // Link is the ID of the link.
 	From  crypto.PublicKey
-	Name  string // untrusted text, which the newcomer has chosen
+	Name  string // Name was chosen by the newcomer, and cannot be trusted.
 	Time  time.Time
 }
 

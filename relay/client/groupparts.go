@@ -25,12 +25,12 @@ import (
 // groupParts are the parts of a Client that deal with groups. All are safe for concurrent use.
 type groupParts struct {
 	driver *groupdriver.Driver
-	table  *groupdriver.Table // of the driver
+	table  *groupdriver.Table // table belongs to the driver.
 	topics *grouptopics.Topics
 	links  grouplinks.Links
 
 	cfg        *groupdriver.Config
-	retryBytes atomic.Int64 // of the letters that wait in retry
+	retryBytes atomic.Int64 // retryBytes is the size of the letters that wait to be handled again.
 }
 
 // openGroups loads the stored groups. It needs the Client's sender, publisher and cards.

@@ -15,10 +15,10 @@ import (
 
 const (
 	syncPoll  = 10 * time.Millisecond
-	syncRetry = 500 * time.Millisecond // after the inbox was full
-	syncFlush = 2 * time.Second        // for letters to reach the relay
+	syncRetry = 500 * time.Millisecond // syncRetry is the pause after the inbox was found full.
+	syncFlush = 2 * time.Second        // syncFlush is how long letters may take to reach the relay.
 
-	closeRecord = time.Second // for which Close waits for the identity's record of its groups
+	closeRecord = time.Second // closeRecord is how long Close waits for the identity's record of its groups.
 )
 
 // SyncGroups waits until the Client has handled the letters about groups that wait at the relay, such as
@@ -146,7 +146,7 @@ func (c *Client) awaitLetters(ctx context.Context) error {
 	for {
 		_, err := c.sender.passInbox(ctx)
 		switch {
-		case err == nil || isRefused(err, frame.CodeDenied): // a policy may forbid the signal
+		case err == nil || isRefused(err, frame.CodeDenied): // A policy may forbid the signal.
 			return nil
 		case !errors.Is(err, ErrQuota):
 			return err

@@ -91,7 +91,7 @@ func (c *Client) handle(ctx context.Context, f func(context.Context, *Letter) er
 	if c.mode.StandsBy() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
-		defer cancel() // which releases the contexts of tenures
+		defer cancel() // This releases the contexts of the tenures.
 	}
 	if c.mode.IsWorker() {
 		f = recovering(f)
@@ -175,17 +175,17 @@ type consumer struct {
 	in      *inbound.Queue
 	count   *counters
 	notices *noticeWorker
-	worker  *poolWorker // nil without Config.Pool
+	worker  *poolWorker // worker is nil without Config.Pool.
 	logger  *slog.Logger
 
-	unwritten   int // how many consumed letters may be missing from the Store
-	maxAttempts int // of a job
+	unwritten   int // unwritten is how many consumed letters may be missing from the Store.
+	maxAttempts int // maxAttempts is how often a job is tried.
 }
 
 // runPool calls f from several goroutines until one of them fails.
 func (c *consumer) runPool(ctx context.Context, workers int, f letterFunc) error {
 	var pool *inbound.Pool
-	if c.worker == nil { // jobs have no order
+	if c.worker == nil { // A worker needs no pool, since jobs have no order.
 		pool = new(inbound.Pool)
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -198,7 +198,7 @@ func (c *consumer) runPool(ctx context.Context, workers int, f letterFunc) error
 				err := f(l, tenure)
 				if endsHandle(err) && c.worker == nil {
 					errs <- err
-					stop() // before the letter is requeued
+					stop() // The other loops must stop before the letter is requeued.
 				}
 				return err
 			})
@@ -236,7 +236,7 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 		// others, and a backlog of them might never end.
 		c.worker.setAside(a)
 		finish = func(a *inbound.Arrival) {
-			c.in.Discard(a, inbound.WindowLetters) // after a crash it would be late again
+			c.in.Discard(a, inbound.WindowLetters) // The write can wait, since the letter would be late again after a crash.
 			c.notices.discard(a, notice{id: a.Frame.ID, late: true})
 		}
 		return nil
@@ -245,14 +245,14 @@ func (c *consumer) next(ctx context.Context, pool *inbound.Pool, f letterFunc) e
 		finish = func(a *inbound.Arrival) { c.fail(a, errWorkerLost) }
 		return nil
 	}
-	letter := *letterOf(a) // which the application may keep and modify
+	letter := *letterOf(a) // The application may keep and modify this copy.
 	letter.Attempt = a.Attempt
 	err = callHandler(f, &letter, a.Tenure)
 	delay, isRetry := errors.AsType[retryError](err)
 	switch {
 	case err == nil:
 		finish = func(a *inbound.Arrival) { c.in.Consume(a, c.unwritten) }
-	case err == errTakenBack: // PutBack leaves it to the relay, unless that has delivered it again
+	case err == errTakenBack: // PutBack leaves the letter to the relay, unless the relay has delivered it again.
 	case c.worker != nil && (isRetry || endsHandle(err)):
 		finish = func(a *inbound.Arrival) { c.fail(a, err) }
 	case isRetry:

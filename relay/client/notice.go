@@ -25,13 +25,15 @@ import (
 // messages"). Its content is reason u8 ‖ id 16 ‖ for reasonUnreadable, the card. It is an ordinary
 // sealed message, so it waits for an offline sender, crosses any relay, and cannot be forged by one.
 type notice struct {
-	id   [16]byte     // of the message
-	card *crypto.Card // the recipient's current one; nil if the message was discarded
-	late bool         // it was discarded because of its deadline
+	id   [16]byte     // id is the ID of the message.
+	card *crypto.Card // card is the recipient's current card, or nil if the message was discarded.
+	late bool         // late is set if the message was discarded because of its deadline.
 
-	buries   bool // the message is a dead job, which must not be deleted
-	refusals int  // how often the relay has refused it
-	again    bool // it answers a repeat, so it must not pass for a duplicate of the first notice, which may have been read
+	buries   bool // buries is set if the message is a dead job, which must not be deleted.
+	refusals int  // refusals counts how often the relay has refused the notice.
+
+	// again is set if the notice answers a repeat. It must then differ from the first notice, which may have been read.
+	again bool
 }
 
 const (
@@ -85,16 +87,16 @@ type noticeWorker struct {
 	files       *transfer.Manager
 	connections *exchange.Table
 
-	work chan struct{} // with a capacity of one; signaled when the queue has jobs
+	work chan struct{} // work has a capacity of one, and is signaled when the queue has jobs.
 
 	// These gates are never closed.
-	discarding drain.Gate // entered by discard, whose notice may arrive before discard has posted its work
-	reporting  drain.Gate // entered from reporting an incoming discard notice until acknowledging it
+	discarding drain.Gate // discard enters this gate, since its notice may arrive before it has posted its work.
+	reporting  drain.Gate // This gate is held from the report of an incoming discard notice until its acknowledgement.
 
 	mu    sync.Mutex
 	queue []func(context.Context)
 
-	published bool // the card was published for the jobs being run; owned by run
+	published bool // published is set once the card was published for the present jobs. It belongs to run.
 }
 
 func (w *noticeWorker) post(job func(context.Context)) bool {
@@ -162,7 +164,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	}
 	w.post(func(ctx context.Context) {
 		if !w.published {
-			_ = w.cards.Publish(ctx) // the notice carries the card too
+			_ = w.cards.Publish(ctx) // A failure does no harm, since the notice carries the card too.
 			w.published = true
 		}
 		if card, _ := w.keys.Current(); card != nil {
@@ -185,7 +187,7 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 		case w.life.Reason() != nil:
 			a.Skip()
 		case errors.Is(err, ErrTemporary):
-			if !a.IsJob() { // a skipped job would be run again by another worker
+			if !a.IsJob() { // A skipped job would be run again by another worker.
 				a.Skip()
 			}
 			w.discardLater(a, n)
@@ -207,12 +209,12 @@ func (w *noticeWorker) discard(a *inbound.Arrival, n notice) (done chan struct{}
 	sent, _ := w.sender.sendNotice(senderOf(&a.Frame), n)
 	queued := w.post(func(ctx context.Context) {
 		var err error
-		if sent != nil { // otherwise an earlier job has waited for the same notice
+		if sent != nil { // If sent is nil, an earlier job has waited for the same notice.
 			err = w.secure(ctx, sent)
 		}
 		answer(err)
 	})
-	if !queued { // the notice may not be safe yet
+	if !queued { // The notice may not have reached the relay yet.
 		a.Skip()
 		close(done)
 	}
@@ -270,7 +272,8 @@ func (w *noticeWorker) receive(a *inbound.Arrival, overheard bool) {
 		return
 	}
 	queued := w.post(func(ctx context.Context) {
-		if w.in.Classify(a.Key, &a.Frame, a.Session) == inbound.IsConsumed { // a repeat of one that was queued before it
+		// This is a repeat of a notice that was queued earlier.
+		if w.in.Classify(a.Key, &a.Frame, a.Session) == inbound.IsConsumed {
 			w.count.repeats.Add(1)
 			a.Acknowledge()
 			return
@@ -284,7 +287,7 @@ func (w *noticeWorker) receive(a *inbound.Arrival, overheard bool) {
 			a.Skip()
 		case w.out.Unconfirmed(n.id) == nil:
 			w.consume(a, n)
-		case !w.post(func(context.Context) { w.consume(a, n) }): // after the other notices are handled
+		case !w.post(func(context.Context) { w.consume(a, n) }): // The notice is consumed after the others have been handled.
 			a.Skip()
 		}
 	})
@@ -302,7 +305,7 @@ func (w *noticeWorker) consume(a *inbound.Arrival, n notice) {
 	switch {
 	case w.life.Reason() != nil:
 	case n.card == nil:
-		a.Acknowledge() // not remembered: a file can be sent and refused again under the same ID
+		a.Acknowledge() // The notice is not remembered, since a file can be sent and refused again under the same ID.
 	default:
 		w.in.Consume(a, 0)
 	}
@@ -329,7 +332,7 @@ func (w *noticeWorker) handle(ctx context.Context, from crypto.PublicKey, n noti
 				return true
 			}
 		case o.Resealed && n.card.Serial() <= o.Serial:
-			return true // it is about an earlier attempt
+			return true // The notice is about an earlier attempt.
 		}
 	}
 	w.out.NoteConsumed(from, n.id)

@@ -34,11 +34,11 @@ type receiver struct {
 	groups  *groupParts
 	files   *transfer.Manager
 	notices *noticeWorker
-	worker  *poolWorker // nil without Config.Pool
+	worker  *poolWorker // worker is nil without Config.Pool.
 
-	isSecondary  bool // the role in which the session gets the next frame
-	warned       bool // about a letter that is not sealed
-	warnedOfDead bool // about a job that cannot be opened
+	isSecondary  bool // isSecondary is set if the session gets the next frame in the secondary role.
+	warned       bool // warned is set once a letter that is not sealed has been logged.
+	warnedOfDead bool // warnedOfDead is set once a job that cannot be opened has been logged.
 	unreadable   unreadableLetters
 	announced    announcedJobs
 }
@@ -55,7 +55,7 @@ func (r *receiver) connect(ctx context.Context, end context.CancelCauseFunc, con
 func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	var job poolwire.Job
 	if r.mode.IsWorker() {
-		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // a worker gets both jobs and replies, whatever its role
+		r.isSecondary = f.Flags&frame.FlagEphemeral != 0 // A worker gets both jobs and replies, whatever its role.
 		if !r.isSecondary {
 			job = r.announced.take(f)
 		}
@@ -81,7 +81,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	if errors.Is(err, crypto.ErrUnknownKey) && r.mode.Shared && s.Relay().Version > 1 {
 		f.Payload = bytes.Clone(f.Payload)
 		if !r.former.Wait() {
-			return // the next connection delivers the letter again
+			return // The next connection delivers the letter again.
 		}
 		l, token, err = openLetter(r.keys, f, letterTime(waited, time.Now()))
 	}
@@ -90,7 +90,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 		inbound.AckUnread(s, f)
 		return
 	case !r.takesAll() && (err != nil || !r.takes(l)):
-		s.Skip(f) // it is for a primary session that reads letters
+		s.Skip(f) // The letter is left for a primary session that reads letters.
 		return
 	case errors.Is(err, ErrUnreadable):
 		r.receiveUnreadable(s, f, err)
@@ -107,7 +107,7 @@ func (r *receiver) receive(s *brepclient.Client, f *frame.Brep, waited int64) {
 	}
 	if l.Protection == ProtectionSealed {
 		r.contacts.HeardFrom(l.From)
-		r.unreadable.remove(k) // this may be a resealed copy of an unreadable letter
+		r.unreadable.remove(k) // This may be a resealed copy of an unreadable letter.
 	}
 	a := inbound.NewArrival(s, f, k)
 	a.Letter = l
@@ -171,11 +171,11 @@ func (r *receiver) receiveRepeat(s *brepclient.Client, f *frame.Brep, verdict in
 	case inbound.IsSpare:
 		inbound.AckUnread(s, f)
 	case inbound.IsDiscarded, inbound.WasLate:
-		if !r.takesAll() { // the session that reads letters decides, and may have another Store
+		if !r.takesAll() { // The session that reads letters decides, and it may have another Store.
 			s.Skip(f)
 			return
 		}
-		isLate := verdict == inbound.WasLate // its key may have been erased since
+		isLate := verdict == inbound.WasLate // This counts if the letter's key has been erased since.
 		if l, _, err := openLetter(r.keys, f, time.Now()); err == nil {
 			isLate = inbound.IsLate(l.Deadline, r.cfg.Now())
 		}
@@ -193,7 +193,7 @@ func (r *receiver) takes(l *Letter) bool {
 	case isAboutGroups(l):
 		return !r.isSecondary
 	}
-	return r.mode.StandsBy() && isControl(l.Type) // which may answer its own messages, in either role
+	return r.mode.StandsBy() && isControl(l.Type) // A control may answer this Client's own messages, in either role.
 }
 
 // receiveUnreadable leaves a message to whoever has its key, and tells the user and the sender.

@@ -15,7 +15,7 @@ import (
 // Block, Unblock, Reserve, Unreserve, Erase and Capabilities wait and fail as
 // [Client.Subscribe] does.
 func (c *Client) Block(ctx context.Context, key crypto.PublicKey) error {
-	c.channels.Blocks.Announce(key) // even if the relay cannot be reached
+	c.channels.Blocks.Announce(key) // Direct paths close even if the relay cannot be reached.
 	_, err := c.requests.Do(ctx, request.Body("block", "key", key.String()))
 	return err
 }

@@ -41,7 +41,7 @@ type sender struct {
 
 	directory *cards.Directory
 	requests  *request.Table
-	attempted <-chan struct{} // closed when the first login has succeeded or failed
+	attempted <-chan struct{} // attempted is closed when the first login has succeeded or failed.
 }
 
 // send implements Client.Send.
@@ -116,7 +116,7 @@ func (s *sender) prepare(ctx context.Context, to crypto.PublicKey, content Conte
 		return nil, err
 	}
 	if m.Until == outbox.Read && m.Frame.Type != frame.TypeSealed && s.directory.IsKnownLegacy(ctx, to) {
-		m.Until = outbox.Stored // a legacy recipient never confirms that it has read a message
+		m.Until = outbox.Stored // A legacy recipient never confirms that it has read a message.
 	}
 	return m, nil
 }
@@ -187,9 +187,9 @@ func (s *sender) protect(ctx context.Context, m *outbox.Message, content crypto.
 		return cardError(m.To, err, s.skew)
 	}
 	if m.Frame.Type != frame.TypeSealed {
-		m.Frame.ID = wire.UnmarkSealed(m.Frame.ID) // which no signature of these types covers
+		m.Frame.ID = wire.UnmarkSealed(m.Frame.ID) // The signatures of the other types do not cover the ID.
 	} else if !m.IsEphemeral() {
-		if content.Type != crypto.FilePart { // the caller may change it
+		if content.Type != crypto.FilePart { // The caller may change the data later.
 			content.Data = bytes.Clone(content.Data)
 		}
 		m.Original = &outbox.Original{To: m.To, ID: m.Frame.ID, Made: m.Made, Deadline: m.Deadline, Content: content, Serial: serial}
@@ -221,14 +221,14 @@ func senderOf(f *frame.Brep) transfer.Peer {
 }
 
 func randomID() (id [16]byte) {
-	_, _ = rand.Read(id[:]) // never fails
+	_, _ = rand.Read(id[:]) // Read never fails.
 	return id
 }
 
 // newMessageID returns the ID of a sealed message, which begins with prefix.
 func newMessageID(prefix string, quiet bool) [16]byte {
 	id := wire.ClearGroupMarker(randomID())
-	if quiet && prefix != "" { // so few bytes are left that random ones could repeat
+	if quiet && prefix != "" { // So few bytes are left that random ones could repeat.
 		binary.BigEndian.PutUint64(id[1:], idCounterStart+idCounter.Add(1))
 	}
 	copy(id[:], prefix)

@@ -74,7 +74,7 @@ func (s *session) run(life context.Context) error {
 	s.groups.driver.Login().Connecting()
 	defer s.groups.driver.Login().Disconnected()
 	s.receiver.connect(ctx, cancel, s.conn)
-	restored := s.subs.Connect() // before New returns, or a Send could not look up a card
+	restored := s.subs.Connect() // This must happen before New returns, or a Send could not look up a card.
 	greeting := s.askCapabilities(ctx)
 	s.groups.driver.Login().PublishCard(ctx, relay.Key)
 	s.conn.Start()
@@ -89,10 +89,10 @@ func (s *session) run(life context.Context) error {
 	})
 	s.conn.Maintain(ctx, &wg)
 	wg.Go(func() {
-		s.conn.WriteRequests(ctx, greeting) // before any message, so that the limits are known early
+		s.conn.WriteRequests(ctx, greeting) // The greeting precedes all messages, so that the limits are known early.
 		wg.Go(func() { s.conn.WriteRequests(ctx, nil) })
 		select {
-		case <-restored: // a room accepts messages only from its members
+		case <-restored: // Rooms are rejoined first, since a room accepts messages only from its members.
 			s.writeMessages(ctx)
 		case <-ctx.Done():
 		}
@@ -192,11 +192,11 @@ func (s *session) writeMessages(ctx context.Context) {
 				return
 			}
 		}
-		if !s.out.MaySend(m) { // after the wait
+		if !s.out.MaySend(m) { // The message may have ended or been held back during the wait.
 			continue
 		}
 		current, _ := s.keeper.Role.Get()
-		if s.mode.IsWorker() { // a stored answer to this letter could go to any of the workers
+		if s.mode.IsWorker() { // A stored answer to this letter could go to any of the workers.
 			current = connection.Secondary
 		}
 		f.Flags |= sessionFlags(m, s.conn.Relay().Features, current)
@@ -222,7 +222,7 @@ func sessionFlags(m *outbox.Message, features uint32, current connection.Role) (
 
 // read dispatches incoming frames until the connection ends, and returns why.
 func (s *session) read(ctx context.Context) error {
-	var waited int64 // what the previous frame said, if it was WAITED
+	var waited int64 // waited is the value of the previous frame, if that was WAITED.
 	for {
 		if err := s.receiver.in.AwaitRoom(ctx); err != nil {
 			return err
@@ -237,7 +237,7 @@ func (s *session) read(ctx context.Context) error {
 			return err
 		case f.IsChannel():
 			s.channels.Deliver(&f)
-			inbound.AckUnread(s.conn.Client, &f) // if a relay has stored the frame, it takes a place in the window
+			inbound.AckUnread(s.conn.Client, &f) // If a relay has stored the frame, it takes a place in the window.
 		case isLetter(f.Type):
 			s.receiver.receive(s.conn.Client, &f, since)
 		case f.Type == frame.TypeWaited && len(f.Payload) == 8:
@@ -274,7 +274,7 @@ func (s *session) read(ctx context.Context) error {
 func (s *session) handleResponse(payload []byte) {
 	r, err := frame.DecodeResponse(bytes.Clone(payload))
 	switch {
-	case err != nil: // it may be from a newer protocol
+	case err != nil: // A response that cannot be decoded is ignored.
 	case r.Req == 0 && r.Type == logs.NoticeEvent:
 		s.groups.driver.Login().Notice(r.Payload)
 	case r.Req == 0 && r.Type == recordwire.NoticeEvent:

@@ -22,8 +22,8 @@ const (
 type unreadableLetters struct {
 	mu      sync.Mutex
 	waiting map[store.SeenKey]struct{}
-	timer   *time.Timer // calls warn; nil until there is something to warn of
-	warn    func()      // does nothing after the first call
+	timer   *time.Timer // timer calls warn. It is nil until there is something to warn of.
+	warn    func()      // warn does nothing after its first call.
 }
 
 func (u *unreadableLetters) add(k store.SeenKey) {

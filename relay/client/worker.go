@@ -17,9 +17,9 @@ type poolWorker struct {
 	in *inbound.Queue
 
 	mu      sync.Mutex
-	conn    *brepclient.Client // the latest, or nil
+	conn    *brepclient.Client // conn is the latest connection, or nil.
 	wanted  int
-	aside   int // unanswered letters from conn that no handler gets; see setAside
+	aside   int // aside counts the unanswered letters from conn that no handler gets; see setAside.
 	stopped bool
 }
 

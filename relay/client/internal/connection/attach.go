@@ -20,10 +20,9 @@ const (
 	attachAgain = 10 * time.Second
 )
 
-// KeepAttached sends the relay a signed statement that we are connected to it, so that the
-// mesh routes our messages there. It renews the statement at half its lifetime until
-// ctx is done. It stops if the relay has no mesh, and retries after other refusals, such
-// as for a mesh that has not started yet.
+// KeepAttached sends the relay a signed statement that we are connected to it, so that the mesh routes our messages there.
+// It renews the statement at half its lifetime until ctx is done. It stops if the relay has no mesh, and retries after other
+// refusals, such as for a mesh that has not started yet.
 func (c *Conn) KeepAttached(ctx context.Context) {
 	backoff := retry.Backoff{Min: attachAgain, Max: attachFor / 2, Jitter: retry.NoJitter}
 	refusals := 0

@@ -30,12 +30,12 @@ type Receiver func(sender crypto.PublicKey, f frame.Channel, payload []byte)
 
 // A Conn is one connection to a relay.
 type Conn struct {
-	netconn.Dialed // zero unless the transport is ws or tcp
+	netconn.Dialed // Dialed is zero unless the transport is ws or tcp.
 
-	Context    context.Context // done when the connection ends
-	Supported  bool            // the relay carries channels
-	MaxPayload int             // the relay's limit
-	STUN       netip.AddrPort  // the relay's STUN service; zero if it has none
+	Context    context.Context // Context is done when the connection ends.
+	Supported  bool            // Supported is set if the relay carries channels.
+	MaxPayload int             // MaxPayload is the relay's limit for a frame's payload.
+	STUN       netip.AddrPort  // STUN is the relay's STUN service, or zero if it has none.
 
 	// LetterBytes returns the size of the letters that were sent and have no receipt yet.
 	LetterBytes func() int
@@ -54,14 +54,14 @@ type Table struct {
 
 	requests *request.Table
 	logger   *slog.Logger
-	life     context.Context // see Hold
+	life     context.Context // Hold explains life.
 	end      context.CancelCauseFunc
 	holders  sync.WaitGroup
 
 	mu        sync.Mutex
 	receivers map[[16]byte]Receiver
-	conn      *Conn         // the latest connection on which the endpoints were bound, or nil
-	changed   chan struct{} // closed and replaced when conn is set
+	conn      *Conn         // conn is the latest connection on which the endpoints were bound, or nil.
+	changed   chan struct{} // changed is closed and replaced when conn is set.
 }
 
 // NewTable returns an empty Table without a connection.
@@ -104,7 +104,7 @@ func (t *Table) Unbind(endpoint [16]byte) {
 	defer t.mu.Unlock()
 	if t.receivers[endpoint] != nil {
 		delete(t.receivers, endpoint)
-		_, _ = t.requests.Post(body("unbind", endpoint), nil) // fails only if the client has ended
+		_, _ = t.requests.Post(body("unbind", endpoint), nil) // This fails only if the client has ended.
 	}
 }
 

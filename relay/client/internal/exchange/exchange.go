@@ -31,11 +31,11 @@ type Handler func(*logs.Reply)
 
 // A Conn is one connection to a relay. It is safe for concurrent use.
 type Conn struct {
-	Context    context.Context // done when the connection ends
+	Context    context.Context // Context is done when the connection ends.
 	Relay      crypto.PublicKey
-	Supported  bool     // the relay keeps logs
-	MaxPayload int      // the relay's limit
-	Features   []string // from its capabilities
+	Supported  bool     // Supported is set if the relay keeps logs.
+	MaxPayload int      // MaxPayload is the relay's limit for a frame's payload.
+	Features   []string // Features comes from the relay's capabilities.
 
 	// Unavailable has the relay's reasons for the features that it does not offer.
 	Unavailable map[string]string
@@ -43,7 +43,7 @@ type Conn struct {
 	// Write sends a frame at the relay's pace.
 	Write func(context.Context, *frame.Brep) error
 
-	handlers sync.Map // from a frame's ID to its Handler
+	handlers sync.Map // handlers maps a frame's ID to its Handler.
 	files    atomic.Value
 }
 
@@ -136,9 +136,9 @@ func (c *Conn) Deliver(f *frame.Brep) {
 // A Table holds a client's current Conn. It is safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex
-	conn    *Conn         // the latest, which may have ended
-	err     error         // why the client has ended
-	changed chan struct{} // closed and replaced when conn or err is set
+	conn    *Conn         // conn is the latest connection, which may have ended.
+	err     error         // err is the reason why the client has ended.
+	changed chan struct{} // changed is closed and replaced when conn or err is set.
 }
 
 // NewTable returns a Table without a connection.
@@ -199,7 +199,7 @@ func (t *Table) Retry(ctx context.Context, f func(*Conn) error) error {
 			return err
 		}
 		select {
-		case <-conn.Context.Done(): // a write can fail a little earlier
+		case <-conn.Context.Done(): // A write can fail shortly before the context is done.
 		case <-ctx.Done():
 		}
 	}

@@ -30,8 +30,8 @@ type Parts struct {
 	Endpoints   *endpoint.Table
 	Connections *exchange.Table
 	Rosters     Rosters
-	Appends     *store.Appends // nil without a Store
-	Device      *store.Device  // nil with neither a Store nor Standby
+	Appends     *store.Appends // Appends is nil without a Store.
+	Device      *store.Device  // Device is nil if the client has no Store and does not stand by.
 	Work        *drain.Work
 	Logger      *slog.Logger
 

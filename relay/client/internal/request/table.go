@@ -35,28 +35,28 @@ type Callback func(*frame.Response, error)
 // A Call is a request that has no answer yet. Its fields must not be modified.
 type Call struct {
 	Number int64
-	ID     [16]byte // of the frame, so that an ERROR about it is an answer too
-	Body   []byte   // an object of spec json.md, without the number
+	ID     [16]byte // ID is the frame's ID, so that an ERROR about the frame is an answer too.
+	Body   []byte   // Body is an object of spec json.md, without the number.
 
-	resend bool // it is sent again on the next connection
+	resend bool // resend is set if the call is sent again on the next connection.
 	done   Callback
 }
 
 // A Table holds the requests that have no answer, and the order in which to send them. It is safe
 // for concurrent use.
 type Table struct {
-	Retry retry.Policy // see RetryLater; set it before the Table is used
+	Retry retry.Policy // Retry is the policy of RetryLater. Set it before the Table is used.
 
-	slots chan struct{} // see Reserve
-	work  chan struct{} // with a capacity of one; signaled when Next may have something
-	done  chan struct{} // closed by Close
+	slots chan struct{} // Reserve takes one of the slots.
+	work  chan struct{} // work has a capacity of one, and is signaled when Next may have something.
+	done  chan struct{} // done is closed by Close.
 
 	mu     sync.Mutex
-	last   int64 // the highest number so far
+	last   int64 // last is the highest number so far.
 	open   map[int64]*Call
-	queue  []*Call // not sent on this connection yet; some may have ended
+	queue  []*Call // queue has the calls not yet sent on this connection. Some may have ended.
 	online bool
-	ended  int // the number of connections that have ended
+	ended  int // ended counts the connections that have ended.
 	closed error
 }
 
@@ -96,7 +96,7 @@ func (t *Table) Do(ctx context.Context, body []byte) (*frame.Response, error) {
 	if wasOpen, _ := t.remove(c); wasOpen {
 		return nil, ctx.Err()
 	}
-	r := <-results // it was answered just now
+	r := <-results // The call was answered just now.
 	return r.answer, r.err
 }
 
@@ -148,7 +148,7 @@ func (t *Table) endedConnections() int {
 
 func (t *Table) add(body []byte, resend bool, done Callback) (*Call, error) {
 	c := &Call{Body: body, resend: resend, done: done}
-	_, _ = rand.Read(c.ID[:]) // never fails
+	_, _ = rand.Read(c.ID[:]) // Read never fails.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
