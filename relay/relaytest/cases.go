@@ -91,11 +91,13 @@ func (s *suite) frozen() {
 // not is neither lost nor out of order.
 func (s *suite) overflow() {
 	alice, frozen := s.as("alice"), s.login("bob")
+	ignoredBefore := s.ignored()
 	alice.say("bob", 0, many)
 	s.settle()
 	st := s.server.Stats()
-	if st.Refused == 0 || st.Accepted+st.Refused != many {
-		s.Errorf("accepted %d, refused %d of %d", st.Accepted, st.Refused, many)
+	ignored := s.ignored() - ignoredBefore // a dialect may keep later messages from overtaking a refused one
+	if st.Refused == 0 || st.Accepted+st.Refused+ignored != many {
+		s.Errorf("accepted %d, refused %d and ignored %d of %d", st.Accepted, st.Refused, ignored, many)
 	}
 	frozen.listen()
 	s.settle()
@@ -103,6 +105,14 @@ func (s *suite) overflow() {
 	if len(got) != int(st.Accepted) || !slices.IsSortedFunc(got, byNumber) || len(slices.Compact(got)) != len(got) {
 		s.Errorf("%d were accepted, and these arrived: %q", st.Accepted, frozen.texts())
 	}
+}
+
+// ignored returns how often the dialect has called Port.Ignored.
+func (s *suite) ignored() (total uint64) {
+	for _, n := range s.server.Stats().Ignored {
+		total += n
+	}
+	return total
 }
 
 func byNumber(a, b string) int {

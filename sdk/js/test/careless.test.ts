@@ -139,7 +139,8 @@ test('what is asked for by itself is asked once for each login, though the relay
   const again = await relay.conn(6);
   await again.request('find_match'); // it waits there, so it is asked for anew
   const { key } = await Identity.generate();
-  again.respond(asked(again, 'find_match')[0]!, { t: 'matched', game: 'g', peer: key });
+  again.respond(asked(again, 'find_match')[0]!, { t: 'waiting', game: 'g' });
+  again.send(Type.response, { payload: utf8(JSON.stringify({ t: 'matched', game: 'g', peer: key })) });
   assert.equal(await search, key);
   assert.equal(asked(again, 'find_match').length, 1);
 });

@@ -219,7 +219,7 @@ test('a letter that waits for the login is left to the next client when this one
   const letters = collect(first, 'message');
   let endLogin!: () => void;
   t.mock.method(first.groupKeys, 'publishCard', () => new Promise<void>((resolve) => (endLogin = resolve)));
-  const deliver = t.mock.method(first as unknown as { deliver(): Promise<unknown> }, 'deliver');
+  const deliver = t.mock.method(first['messageListeners'], 'deliver');
   first.connect().catch(() => undefined);
   await until(() => deliver.mock.callCount() > 0);
   await first.close();

@@ -149,7 +149,8 @@ test('a match is with a key', async () => {
   const { client } = await start({
     onFrame(f, conn) {
       if (f.type !== Type.request || !/find_match/.test(Buffer.from(f.payload).toString())) return;
-      conn.respond(f, { t: 'matched', game: 'g', peer: answers.shift() });
+      conn.respond(f, { t: 'waiting', game: 'g' });
+      conn.send(Type.response, { payload: utf8(JSON.stringify({ t: 'matched', game: 'g', peer: answers.shift() })) });
       return true;
     },
   });

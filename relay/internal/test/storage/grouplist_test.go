@@ -259,7 +259,7 @@ func TestMemberOfManyGroups(t *testing.T) {
 		for _, r := range rosters {
 			want = append(want, rowOf(r, slices.Contains(first, rowOf(r, false))))
 		}
-		assert.ElementsMatch(t, want, slices.Concat(pages...))
+		assert.ElementsMatch(t, want, member.rows())
 		assert.False(t, slices.ContainsFunc(pages[0], func(r logs.GroupRow) bool { return !r.Used }), "used groups come first")
 	})
 }

@@ -41,9 +41,14 @@ export class Matches {
   take(answer: Answer): void {
     if (answer.t !== 'matched') return;
     const peer = textField(answer, 'peer');
-    checkedKeyBytes(peer);
     const search = this.searches.get(textField(answer, 'game'));
-    if (search?.waits) search.resolve(peer); // an earlier notice is for a search that was given up
+    if (!search?.waits) return; // an earlier notice is for a search that was given up
+    try {
+      checkedKeyBytes(peer);
+      search.resolve(peer);
+    } catch (err) {
+      search.reject(err);
+    }
   }
 
   /** Returns what has to be asked for after a login. */
