@@ -6,6 +6,8 @@ import (
 	"iter"
 	"strings"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/sortedmap"
 )
 
 // A State is a key-value store for the small values that a relay keeps in addition to
@@ -54,14 +56,14 @@ type MemoryState struct {
 	mu      sync.RWMutex
 	closed  bool
 	used    int64 // sum of the costs of all items
-	buckets map[string]*sorted
+	buckets map[string]*sortedmap.Map[[]byte]
 }
 
 var _ State = (*MemoryState)(nil)
 
 // NewMemoryState returns an empty state store. o may be nil. Closing it is optional.
 func NewMemoryState(o *MemoryOptions) *MemoryState {
-	return &MemoryState{max: o.maxBytes(16), buckets: make(map[string]*sorted)}
+	return &MemoryState{max: o.maxBytes(16), buckets: make(map[string]*sortedmap.Map[[]byte])}
 }
 
 // Fill implements [Gauge].
@@ -82,7 +84,7 @@ func (m *MemoryState) Get(ctx context.Context, bucket, key string) (value []byte
 		return nil, false, ErrClosed
 	}
 	if s := m.buckets[bucket]; s != nil {
-		value, ok = s.get(key)
+		value, ok = s.Get(key)
 	}
 	return bytes.Clone(value), ok, nil
 }
@@ -101,7 +103,7 @@ func (m *MemoryState) Put(ctx context.Context, bucket, key string, value []byte)
 	cost := itemCost(bucket, key, value)
 	s := m.buckets[bucket]
 	if s != nil {
-		if old, ok := s.get(key); ok {
+		if old, ok := s.Get(key); ok {
 			cost -= itemCost(bucket, key, old)
 		}
 	}
@@ -110,10 +112,10 @@ func (m *MemoryState) Put(ctx context.Context, bucket, key string, value []byte)
 	}
 	m.used += cost
 	if s == nil {
-		s = new(sorted)
+		s = new(sortedmap.Map[[]byte])
 		m.buckets[strings.Clone(bucket)] = s
 	}
-	s.set(key, value)
+	s.Set(strings.Clone(key), value)
 	return nil
 }
 
@@ -131,10 +133,10 @@ func (m *MemoryState) Delete(ctx context.Context, bucket, key string) error {
 	if s == nil {
 		return nil
 	}
-	if old, ok := s.delete(key); ok {
+	if old, ok := s.Delete(key); ok {
 		m.used -= itemCost(bucket, key, old)
 	}
-	if len(s.blocks) == 0 {
+	if s.IsEmpty() {
 		delete(m.buckets, bucket)
 	}
 	return nil
@@ -181,7 +183,14 @@ func (m *MemoryState) list(ctx context.Context, bucket, from string, batch []Ite
 	if s == nil {
 		return 0, nil
 	}
-	return s.list(batch, from), nil
+	for key, value := range s.From(from) {
+		batch[n] = Item{Key: key, Value: value}
+		n++
+		if n == len(batch) {
+			break
+		}
+	}
+	return n, nil
 }
 
 // Close implements [State]. It discards all values.

@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/sortedmap"
 )
 
 // Retained maps topics to values. Create one with [NewRetained]. It is safe for concurrent use.
@@ -11,7 +13,7 @@ type Retained[V any] struct {
 	seed   maphash.Seed
 	mu     sync.RWMutex
 	values index[string, *value[V]]
-	topics order
+	topics sortedmap.Map[struct{}]
 }
 
 type value[V any] struct {
@@ -47,7 +49,7 @@ func (r *Retained[V]) Set(topic string, v V) {
 	}
 	topic = strings.Clone(topic) // it may be a part of something large
 	r.values.put(h, &value[V]{topic, v})
-	r.topics.add(topic)
+	r.topics.Set(topic, struct{}{})
 }
 
 // Clear removes the value of a topic. It is no error if there is none.
@@ -57,7 +59,7 @@ func (r *Retained[V]) Clear(topic string) {
 	h := hash(r.seed, topic)
 	if _, ok := r.values.get(h, topic); ok {
 		r.values.delete(h, topic)
-		r.topics.remove(topic)
+		r.topics.Delete(topic)
 	}
 }
 
@@ -71,7 +73,7 @@ func (r *Retained[V]) Topics(dst []string, filter, from string, look int) (topic
 	first, end := span(filter)
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	for topic := range r.topics.from(max(from, first)) {
+	for topic := range r.topics.From(max(from, first)) {
 		switch {
 		case end != "" && topic >= end:
 			return dst, ""

@@ -61,9 +61,6 @@ func TestRetainedSteps(t *testing.T) {
 	for i := range n {
 		kept.Set(fmt.Sprintf("a/%05d", (i*7919)%n), i)
 	}
-	for _, block := range kept.topics.blocks {
-		require.LessOrEqual(t, len(block), blockSize)
-	}
 	kept.Set("a", 0)
 	kept.Set("a!", 0)
 	kept.Set("b", 0)
@@ -91,7 +88,7 @@ func TestRetainedSteps(t *testing.T) {
 	for _, topic := range kept.all("#", 100) {
 		kept.Clear(topic)
 	}
-	assert.Empty(t, kept.topics.blocks)
+	assert.True(t, kept.topics.IsEmpty())
 	assert.Equal(t, index[string, *value[int]]{}, kept.values)
 }
 
