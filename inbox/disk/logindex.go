@@ -5,13 +5,15 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/indexheap"
 )
 
 // A logIndex is the catalog's part for logs. It has a record for each log, and leaves the entries on the
 // disk. catalog.mu guards it, but the committer may read all but the leases without that lock.
 type logIndex struct {
 	byID     map[logID]*logInfo
-	expiring logHeap
+	expiring indexheap.Heap[*logInfo]
 	messages int
 	bytes    int64
 	leases   map[uint64]time.Duration // by Seq: until when an entry is hidden
@@ -102,25 +104,6 @@ func (c *catalog) logsWritten() {
 	clear(c.logs.unwritten)
 }
 
-// A logHeap is a [heap.Interface] with the log that is due first at the top.
-type logHeap []*logInfo
-
-func (h logHeap) Len() int           { return len(h) }
-func (h logHeap) Less(i, j int) bool { return h[i].due.before(h[j].due) }
-
-func (h logHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
-}
-
-func (h *logHeap) Push(l any) {
-	l.(*logInfo).place = len(*h)
-	*h = append(*h, l.(*logInfo))
-}
-
-func (h *logHeap) Pop() any {
-	last := len(*h) - 1
-	l := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return l
-}
+// Before and SetIndex implement indexheap.Item. The log that is due first is at the top.
+func (l *logInfo) Before(other *logInfo) bool { return l.due.before(other.due) }
+func (l *logInfo) SetIndex(i int)             { l.place = i }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/indexheap"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -39,7 +40,7 @@ type ledger struct {
 	failing bool // the last item could not be stored
 	until   map[ledgerKey]int64
 	owners  map[crypto.PublicKey]*account
-	records recordHeap
+	records indexheap.Heap[*record]
 	dead    []string // keys of items to be deleted
 }
 
@@ -276,24 +277,6 @@ func parseRecord(key string, value []byte) (r record, ok bool) {
 	return r, true
 }
 
-// A recordHeap has the record first that is over first.
-type recordHeap []*record
-
-func (h recordHeap) Len() int           { return len(h) }
-func (h recordHeap) Less(i, j int) bool { return h[i].until < h[j].until }
-func (h recordHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-func (h *recordHeap) Push(x any) {
-	r := x.(*record)
-	r.index = len(*h)
-	*h = append(*h, r)
-}
-func (h *recordHeap) Pop() any {
-	last := len(*h) - 1
-	r := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return r
-}
+// Before and SetIndex implement indexheap.Item. The record that ends first is at the top.
+func (r *record) Before(other *record) bool { return r.until < other.until }
+func (r *record) SetIndex(i int)            { r.index = i }

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/indexheap"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -24,7 +25,7 @@ func (a *alias) expired(now time.Time) bool { return !now.Before(a.expires) }
 // guarded by Groups.moving.
 type aliasSet struct {
 	names    *directory
-	byExpiry aliasHeap
+	byExpiry indexheap.Heap[*alias]
 	incoming map[msg.Address]map[int]int // by target and hops, the number of aliases
 }
 
@@ -102,26 +103,6 @@ func (s *aliasSet) updateHops(name msg.Address) {
 	}
 }
 
-// An aliasHeap implements heap.Interface. The alias that expires first is at the top.
-type aliasHeap []*alias
-
-func (h aliasHeap) Len() int           { return len(h) }
-func (h aliasHeap) Less(i, j int) bool { return h[i].expires.Before(h[j].expires) }
-
-func (h aliasHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-
-func (h *aliasHeap) Push(a any) {
-	a.(*alias).index = len(*h)
-	*h = append(*h, a.(*alias))
-}
-
-func (h *aliasHeap) Pop() any {
-	last := len(*h) - 1
-	a := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return a
-}
+// Before and SetIndex implement indexheap.Item. The alias that expires first is at the top.
+func (a *alias) Before(other *alias) bool { return a.expires.Before(other.expires) }
+func (a *alias) SetIndex(i int)           { a.index = i }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/indexheap"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
 
@@ -67,7 +68,7 @@ type index struct {
 	lanes map[msg.Address]*lane
 	turns list.List // of the lanes; the first is next
 	alone list.List // the due jobs that must run alone
-	later dueHeap
+	later indexheap.Heap[*job]
 
 	due int // jobs in the lanes
 }
@@ -235,28 +236,6 @@ func (x *index) endPass() {
 	}
 }
 
-// A dueHeap is a heap.Interface of jobs, by when they are due.
-type dueHeap []*job
-
-func (h dueHeap) Len() int           { return len(h) }
-func (h dueHeap) Less(i, j int) bool { return h[i].count.due < h[j].count.due }
-
-func (h dueHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].place = i
-	h[j].place = j
-}
-
-func (h *dueHeap) Push(v any) {
-	j := v.(*job)
-	j.place = len(*h)
-	*h = append(*h, j)
-}
-
-func (h *dueHeap) Pop() any {
-	last := len(*h) - 1
-	j := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return j
-}
+// Before and SetIndex implement indexheap.Item. The job that is due first is at the top.
+func (j *job) Before(other *job) bool { return j.count.due < other.count.due }
+func (j *job) SetIndex(i int)         { j.place = i }

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"sync"
 
+	"github.com/sotto-relay/sotto/internal/indexheap"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -58,7 +59,7 @@ var lanePool = sync.Pool{New: func() any { return new(lane) }}
 type lanes struct {
 	bySender map[uint64]*lane
 	current  *lane // of the ring; nil if there are no lanes
-	byMemory laneHeap
+	byMemory indexheap.Heap[*lane]
 }
 
 func (ls *lanes) empty() bool { return ls.current == nil }
@@ -155,25 +156,6 @@ func (ls *lanes) removeLane(l *lane) {
 	lanePool.Put(l)
 }
 
-// A laneHeap has the lane with the most memory first. It implements heap.Interface.
-type laneHeap []*lane
-
-func (h laneHeap) Len() int           { return len(h) }
-func (h laneHeap) Less(i, j int) bool { return h[i].memory > h[j].memory }
-
-func (h laneHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-
-func (h *laneHeap) Push(x any) {
-	l := x.(*lane)
-	l.index, *h = len(*h), append(*h, l)
-}
-
-func (h *laneHeap) Pop() any {
-	last := len(*h) - 1
-	l := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return l
-}
+// Before and SetIndex implement indexheap.Item. The lane with the most memory is at the top.
+func (l *lane) Before(other *lane) bool { return l.memory > other.memory }
+func (l *lane) SetIndex(i int)          { l.index = i }
