@@ -102,9 +102,6 @@ func (r *receiver) transfer(c *client.Client, l *link) error {
 	if err != nil {
 		return err
 	}
-	if o.Format < formatRecords {
-		return errFormat
-	}
 	if len(o.Items) == 0 { // a text alone needs neither consent nor a place
 		if _, err := r.receive(c, l, o, plainOutput(nil)); err != nil {
 			return err
@@ -147,9 +144,9 @@ func (r *receiver) showIncomplete(l *link) {
 // receive accepts the offer, and passes the content to the sink. It returns the size of the stream.
 func (r *receiver) receive(c *client.Client, l *link, o *offer, sink archive.Sink) (int64, error) {
 	l.notices.open(o)
-	content, accept := &contentReader{next: l.next}, []byte{msgAccept, formatRecords, 0}
+	content, accept := &contentReader{next: l.next}, []byte{msgAccept, 0}
 	if tree, ok := sink.(*archive.Tree); ok && tree.CanResume() {
-		accept[2] = 1
+		accept[1] = 1
 		content.answer = func(hashes []byte) error {
 			lacks, err := lacking(hashes, tree.Has)
 			if err != nil {

@@ -16,15 +16,13 @@ import (
 
 // The first byte of each message.
 const (
-	msgOffer    = 1 // sender: the offer, in JSON
-	msgAccept   = 2 // receiver: the format, and whether it can resume
-	msgData     = 3 // sender: a part of the content
-	msgProgress = 4 // receiver: the bytes of files that it has written, as u64
-	msgEnd      = 5 // sender: the content is complete
-	msgDone     = 6 // receiver: everything is on disk
-	msgFail     = 7 // either: why it gives up, as text
-
-	// These are sent only to a side that knows formatRecords.
+	msgOffer      = 1  // sender: the offer, in JSON
+	msgAccept     = 2  // receiver: whether it can resume
+	msgData       = 3  // sender: a part of the content
+	msgProgress   = 4  // receiver: the bytes of files that it has written, as u64
+	msgEnd        = 5  // sender: the content is complete
+	msgDone       = 6  // receiver: everything is on disk
+	msgFail       = 7  // either: why it gives up, as text
 	msgCompressed = 8  // sender: like msgData, as a zstd frame
 	msgHashes     = 9  // sender: the hashes of blocks that it is about to send
 	msgLacks      = 10 // receiver: which of those it needs, as a bitmap

@@ -14,14 +14,6 @@ import (
 
 const offerVersion = 1
 
-// formatRecords is the format of the content, which both sides must know.
-const formatRecords = 2
-
-var errFormat = &toldError{
-	errors.New("the other side's sotto is too old; upgrade it, and start again with a new code"),
-	"this sotto is too old for the other side; upgrade it",
-}
-
 // maxTotal bounds the bytes of an offer, with a page for each entry, so that no sum overflows.
 const maxTotal = 1 << 60
 
@@ -37,7 +29,6 @@ const (
 // An offer announces what the sender has. Its names and text are bytes, since they need not be UTF-8.
 type offer struct {
 	Version int    `json:"version"`
-	Format  int    `json:"format,omitempty"` // the latest that the sender knows
 	Text    []byte `json:"text,omitempty"`
 	Items   []item `json:"items,omitempty"` // a stream can only be the last
 }

@@ -32,7 +32,7 @@ var errCut = errors.New("the link was cut")
 // copyOnce runs the two ends of a transfer of the folder source, until limit bytes of content have arrived. It
 // returns how many have.
 func copyOnce(t *testing.T, source, target string, limit int) (arrived int, err error) {
-	s := &sources{paths: []string{source}, offer: offer{Format: formatRecords, Items: []item{{Name: []byte("top")}}}}
+	s := &sources{paths: []string{source}, offer: offer{Items: []item{{Name: []byte("top")}}}}
 	require.NoError(t, s.list())
 	d, tree := beginIn(t, target, &s.offer)
 	resumes := tree.CanResume()
@@ -221,7 +221,7 @@ func TestOfferThatCannotUseWhatIsKept(t *testing.T) {
 		t.Skip("needs sparse files")
 	}
 	a, b := item{Name: []byte("a"), Size: 2 * free, Holes: 2 * free}, item{Name: []byte("b")}
-	d, tree := beginIn(t, dir, &offer{Format: formatRecords, Items: []item{a, b}})
+	d, tree := beginIn(t, dir, &offer{Items: []item{a, b}})
 	require.NoError(t, tree.Add(&archive.Entry{Path: "a", Type: archive.File, Size: a.Size, Sparse: true}))
 	require.NoError(t, errors.Join(tree.Hole(a.Size-1), tree.Write([]byte{1})))
 	d.close(true)

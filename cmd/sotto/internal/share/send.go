@@ -161,10 +161,7 @@ func (s *sender) propose(l *link) error {
 		return err
 	}
 	l.notices.open(&s.offer)
-	if len(body) < 2 || body[0] != formatRecords {
-		return errFormat
-	}
-	s.resumes = body[1]&1 != 0
+	s.resumes = len(body) > 0 && body[0]&1 != 0
 	return nil
 }
 

@@ -29,7 +29,7 @@ type sources struct {
 
 // findSources makes an item for each path, with a name of its own but no size yet.
 func findSources(o *SendOptions) (*sources, error) {
-	s := &sources{offer: offer{Version: offerVersion, Format: formatRecords, Text: []byte(o.Text)}, exclude: o.Exclude}
+	s := &sources{offer: offer{Version: offerVersion, Text: []byte(o.Text)}, exclude: o.Exclude}
 	var streams []string
 	kinds := make(map[string]string)
 	for _, path := range o.Paths {
