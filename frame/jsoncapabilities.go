@@ -57,7 +57,7 @@ type CapabilitiesLimits struct {
 	InboxSenderMessages   int     `json:"inbox_sender_messages,omitempty"` // likewise; zero means 1,000
 
 	// LogSeconds is how long the entries of logs are kept, and FileSeconds the longest that a stored file is. Each
-	// is zero if the relay lacks that feature, or is of a release that does not report it.
+	// is zero if the relay lacks that feature.
 	LogSeconds  int64 `json:"log_seconds,omitempty"`
 	FileSeconds int64 `json:"file_seconds,omitempty"`
 }

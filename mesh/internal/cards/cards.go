@@ -29,7 +29,6 @@ const maxLookups = 16_384
 
 // Network is the part of peering.Network that this package uses.
 type Network interface {
-	Link(key crypto.PublicKey) *peering.Link
 	Links() iter.Seq[*peering.Link]
 	Send(to crypto.PublicKey, f frame.Brep, now time.Time) bool
 }

@@ -21,7 +21,6 @@ package handoff
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -46,7 +45,6 @@ const (
 // Network is the part of peering.Network that this package uses.
 type Network interface {
 	Link(key crypto.PublicKey) *peering.Link
-	Links() iter.Seq[*peering.Link]
 	Send(to crypto.PublicKey, f frame.Brep, now time.Time) bool
 	Connect(key crypto.PublicKey, now time.Time) bool
 	Excludes(key crypto.PublicKey) bool

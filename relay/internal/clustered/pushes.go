@@ -23,7 +23,6 @@ func newPushes(e *env, locations *Locations) *Pushes {
 		if log := in.Bytes(); len(log) > 0 {
 			m.Log = bytes.Clone(log)
 		}
-		in.Bytes() // an unused field
 		device := in.ID()
 		m.Seq, m.Source = in.Uint(), in.Uint()
 		if !in.OK() || len(to) != len(push.Key{}) || len(from) != len(to) || m.Log != nil && len(m.Log) != len(to) {
@@ -46,7 +45,7 @@ func (p *Pushes) Forward(to msg.Address, device push.Device, m *push.Message, co
 		return false
 	}
 	body := membership.Body{}.Text(to.Name).Bytes(m.From[:]).Uint(uint64(count)).Uint(uint64(max(0, time.Since(m.Accepted))))
-	body = body.ID(m.ID).Bytes(m.Log).Bytes(nil).ID(device).Uint(m.Seq).Uint(m.Source)
+	body = body.ID(m.ID).Bytes(m.Log).ID(device).Uint(m.Seq).Uint(m.Source)
 	p.bus.SendOrDrop(holder.node, membership.Record{Kind: membership.KindPush, Body: body})
 	return true
 }
