@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as wait } from 'node:timers/promises';
-import { isFilter, isTopic, matches, sharesGap } from '../src/subscription/filters.js';
+import { matches, sharesGap } from '../src/subscription/filters.js';
 import type { Gap, Publication } from '../src/index.js';
 import { Identity } from '../src/index.js';
 import { closeClients, freePort, idleClient, newClient, next, type Relay, scratch, startRelay, until } from './relay.js';
@@ -23,8 +23,6 @@ after(async () => {
 test('filters match as topics.json says', () => {
   const file = 'pubsub/testdata/topics.json';
   for (const c of cases(file, 'matches')) assert.equal(matches(c.filter, c.topic), c.match, `${c.filter} ${c.topic}`);
-  for (const c of cases(file, 'filters')) assert.equal(isFilter(c.filter), c.valid, c.filter);
-  for (const c of cases(file, 'topics')) assert.equal(isTopic(c.topic), c.valid, c.topic);
 });
 
 test('a gap is shared by the wildcard filters that overlap the reported one', () => {
@@ -33,7 +31,7 @@ test('a gap is shared by the wildcard filters that overlap the reported one', ()
   for (const filter of filters) {
     for (const reported of filters) {
       const overlap = topics.some((topic) => matches(filter, topic) && matches(reported, topic));
-      assert.equal(sharesGap(filter, reported), filter === reported || (overlap && !isTopic(filter)), `${filter} after a gap in ${reported}`);
+      assert.equal(sharesGap(filter, reported), filter === reported || (overlap && /[+#]/.test(filter)), `${filter} after a gap in ${reported}`);
     }
   }
 });

@@ -1,10 +1,10 @@
 // The references of stored files (spec files.md, "References and links").
 
-import { base64url, type Bytes, concat, hex, isZero, u32, u64, view } from '../util/bytes.js';
+import { base64url, type Bytes, concat, crc32, hex, isZero, u32, u64, view } from '../util/bytes.js';
 import { check } from '../util/check.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
-import { crc32, findLink } from '../util/pasted.js';
+import { findLink } from '../util/pasted.js';
 import { idOf, maxNumber } from './format.js';
 
 const kindID = 1;

@@ -1,6 +1,6 @@
 // Positions in a log (spec logs.md, "Cursors").
 
-import { base64url, type Bytes, concat, equal, fromBase64url, fromHex, hex, isZero, u16, u32, u64, view } from '../util/bytes.js';
+import { base64url, type Bytes, concat, crc32, equal, fromBase64url, fromHex, hex, isZero, u16, u32, u64, view } from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { type Counter, maxRecent, maxRuns, type Progress } from './progress.js';
 
@@ -88,13 +88,3 @@ const encodeCounter = (c: Counter): Bytes => concat(fromHex(c.run, 16)!, u32(c.n
 const decodeCounter = (b: Bytes): Counter => ({ run: hex(b.subarray(0, 16)), number: view(b).getUint32(16) });
 const u48 = (n: number): Bytes => u64(BigInt(n)).subarray(2);
 const u48At = (b: Bytes, at: number): number => view(b).getUint16(at) * 2 ** 32 + view(b).getUint32(at + 2);
-
-/** The CRC-32 of IEEE 802.3. The platform's digests are asynchronous, and a cursor is a property. */
-function crc32(b: Bytes): number {
-  let crc = -1;
-  for (const byte of b) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0xedb88320 & -(crc & 1));
-  }
-  return ~crc >>> 0;
-}

@@ -122,3 +122,13 @@ export function u64(n: bigint): Bytes {
 export function view(b: Uint8Array): DataView {
   return new DataView(b.buffer, b.byteOffset, b.byteLength);
 }
+
+/** The CRC-32 of IEEE 802.3. Unlike the platform's digests, it is synchronous. */
+export function crc32(b: Bytes): number {
+  let crc = -1;
+  for (const byte of b) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0xedb88320 & -(crc & 1));
+  }
+  return ~crc >>> 0;
+}

@@ -2,7 +2,7 @@
 // same, and both are tested with its testdata/cases.json.
 
 import { sha256Sync } from '#primitives';
-import { base64url, type Bytes, concat, equal, fromBase64url, u32 } from './bytes.js';
+import { base64url, type Bytes, concat, crc32, equal, fromBase64url, u32 } from './bytes.js';
 import { malformed, severalLinks } from '../errors.js';
 import { unwrapURLs } from './unwrap.js';
 
@@ -19,15 +19,6 @@ const referenceBody = 129;
 
 /** Where an invitation has the length of its relay's URL, which that of its name follows. */
 const relayLengthAt = 134;
-
-export function crc32(b: Bytes): number {
-  let crc = ~0;
-  for (const x of b) {
-    crc ^= x;
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-  }
-  return ~crc >>> 0;
-}
 
 const checksum = (kind: LinkKind, b: Bytes): Bytes => (kind === 'file' ? u32(crc32(b)) : sha256Sync(b).slice(0, 4));
 
