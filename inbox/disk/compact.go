@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // cleanEvery is how often Compact looks for the room of what it has rewritten.
@@ -127,9 +129,7 @@ func (s *spaceManager) compactStretches(ctx context.Context) error {
 // them in its own time, and on a full disk the next stretch needs their room.
 func (s *spaceManager) cleaned(ctx context.Context) error {
 	for s.engine.pebble.Metrics().Table.ObsoleteSize > s.stretch() {
-		select {
-		case <-time.After(cleanEvery):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, cleanEvery) {
 			return ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // The reserve does not help when another program fills the disk. Then nothing is handed to Pebble,
@@ -127,9 +128,7 @@ func (e *engine) openExisting(path string) error {
 // awaitRoom runs until a read-only store has been opened for writing, or is closed.
 func (c *committer) awaitRoom() {
 	for pause := reopenEvery; c.engine.readOnly.Load(); {
-		select {
-		case <-time.After(pause):
-		case <-c.engine.ctx.Done():
+		if !retry.Sleep(c.engine.ctx, pause) {
 			return
 		}
 		if pause = reopenEvery; c.engine.mayReopen() {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // A log that was truncated or removed after a crash looks like one that was never written.
@@ -36,10 +38,7 @@ func (w *watermark) raise(group uint64) {
 func (w *watermark) write() {
 	e := w.engine
 	for again := true; again; {
-		select {
-		case <-time.After(watermarkDelay):
-		case <-e.ctx.Done():
-		}
+		retry.Sleep(e.ctx, watermarkDelay)
 		if e.err() != nil {
 			return
 		}

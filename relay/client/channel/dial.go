@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
@@ -83,9 +84,7 @@ func dialPatiently(ctx context.Context, t *table, key crypto.PublicKey, service 
 			return nil, err
 		}
 		refusal = err
-		select {
-		case <-time.After(pause/2 + rand.N(pause/2)):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause/2+rand.N(pause/2)) {
 			return nil, fmt.Errorf("%w: %w", refusal, ctx.Err())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
 
@@ -102,9 +103,7 @@ func (s *callServer) giveWay(ctx context.Context) {
 	s.channel.awaitDelivery(ctx)
 	s.announceEnd(ctx)
 	for {
-		select {
-		case <-time.After(callerGrace):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, callerGrace) {
 			return
 		}
 		if since, isIdle := s.idleSince(); isIdle && time.Since(since) >= callerGrace {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
@@ -47,7 +48,7 @@ func (s *side) run(ctx context.Context) (*channel.Channel, error) {
 	mux := channel.New(s.client, s.options)
 	ch, err := s.round(ctx, mux)
 	for errors.Is(err, errNoPartner) {
-		sleep(ctx, time.Millisecond+mathrand.N(maxPause)) // so that the same two do not keep meeting
+		retry.Sleep(ctx, time.Millisecond+mathrand.N(maxPause)) // so that the same two do not keep meeting
 		ch, err = s.round(ctx, mux)
 	}
 	if err != nil {
@@ -148,17 +149,10 @@ func (s *side) search(parent context.Context, mux *channel.Mux, service string) 
 func dial(ctx context.Context, mux *channel.Mux, peer crypto.PublicKey, service string) (*channel.Channel, error) {
 	ch, err := mux.Dial(ctx, peer, service)
 	for i := 0; i < redials && errors.Is(err, channel.ErrNotHere); i++ {
-		sleep(ctx, redialPause)
+		retry.Sleep(ctx, redialPause)
 		ch, err = mux.Dial(ctx, peer, service)
 	}
 	return ch, err
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // converse carries the messages of e over ch, and ends ch if they fail. The peer's HELLO must arrive

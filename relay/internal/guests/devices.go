@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 )
 
@@ -111,9 +112,7 @@ func (t *Table) AwaitDevicePass(ctx context.Context, number uint32) {
 		if err != ErrNoDevicePass {
 			return
 		}
-		select {
-		case <-time.After(devicePoll):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, devicePoll) {
 			return
 		}
 	}

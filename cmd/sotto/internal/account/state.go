@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -73,10 +74,8 @@ func (a *Account) openState(ctx context.Context) (_ inbox.State, closeIt func(),
 func (a *Account) AwaitChange(ctx context.Context) bool {
 	dir, _ := a.StatePath() // the identity has been loaded from there
 	for {
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, time.Second) {
 			return false
-		case <-time.After(time.Second):
 		}
 		_, err := os.Stat(dir)
 		if err == nil && a.StateDir == "" || a.IsShared() != a.Shared {

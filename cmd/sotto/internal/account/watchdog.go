@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -144,12 +145,7 @@ func Outstanding(c *client.Client) (unconfirmed, downloading int64) {
 
 // NextPoll waits for PollInterval. It returns false if ctx is done first.
 func NextPoll(ctx context.Context) bool {
-	select {
-	case <-time.After(PollInterval):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return retry.Sleep(ctx, PollInterval)
 }
 
 // TimedOut reports whether --timeout has ended ctx.

@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -29,7 +30,7 @@ func startMeter(o *meet.Options, c *client.Client, l *link, offer *offer, change
 		if l.ch != nil {
 			peer = l.ch.Peer().String()
 		}
-		for last := int64(0); sleep(ctx, meterInterval); {
+		for last := int64(0); retry.Sleep(ctx, meterInterval); {
 			done := l.done.Load()
 			if done != last {
 				changed(done)
@@ -66,7 +67,7 @@ func watchRate(ctx context.Context, a *account.Account, c *client.Client, l *lin
 	seconds := min(max(8*frame.MaxChannelPayload/limit, 0.5), 60) // so that one frame makes little difference
 	for streak := 0; streak < 2; {
 		start, before := time.Now(), a.Status().Traffic()
-		if !sleep(ctx, time.Duration(seconds*float64(time.Second))) {
+		if !retry.Sleep(ctx, time.Duration(seconds*float64(time.Second))) {
 			return
 		}
 		rate := float64(a.Status().Traffic()-before) / time.Since(start).Seconds()
@@ -79,14 +80,4 @@ func watchRate(ctx context.Context, a *account.Account, c *client.Client, l *lin
 		remedy += ", and --direct on both sides can bypass the relay"
 	}
 	a.Console.Warnf("the relay limits this transfer to %s/s; %s", console.InUnits(int64(limit)), remedy)
-}
-
-// sleep returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/meet"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/files"
@@ -51,12 +52,7 @@ func explainStored(ctx context.Context, o *meet.Options, err error) error {
 func awaitTurns(ctx context.Context, o *meet.Options, c *client.Client) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	go func() {
-		for {
-			select {
-			case <-time.After(o.Timeout / 4):
-			case <-ctx.Done():
-				return
-			}
+		for retry.Sleep(ctx, o.Timeout/4) {
 			if _, err := c.Capabilities(ctx); err == nil {
 				o.Watchdog.Answered()
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/console"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/terminal"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 )
@@ -58,9 +59,7 @@ func (s *tcpStream) drain(ctx context.Context, timeout time.Duration) {
 		case left < least:
 			least, progress = left, time.Now()
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -132,9 +133,7 @@ func (r *resealer) start(conn *exchange.Conn) {
 		for all := true; ; r.count(1) {
 			pause := r.pass(conn, r.take(all))
 			r.count(-1)
-			select {
-			case <-time.After(pause):
-			case <-conn.Context.Done():
+			if !retry.Sleep(conn.Context, pause) {
 				return
 			}
 			select {
