@@ -10,14 +10,15 @@ import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { browser, buildSotto, launch, Relay } from './kit.mjs';
+import { checkOut, releases } from './releasekit.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const page = "import * as a from './index.js'; import * as b from './json/index.js'; window.sotto = { ...a, ...b };";
 
 let chromium, relay, site, sdk;
 
-function bundle(contents, options = {}) {
-  const stdin = { contents, resolveDir: join(root, 'sdk/js/src') };
+function bundle(contents, options = {}, resolveDir = join(root, 'sdk/js/src')) {
+  const stdin = { contents, resolveDir };
   return build({ stdin, bundle: true, write: false, nodePaths: [join(root, 'sdk/js/node_modules')], ...options });
 }
 
@@ -244,6 +245,24 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
     await until(first, 'window.invited');
     await wake();
     await until(second, 'client.groups.length === 1');
+  });
+
+  test("a tab with the released SDK is refused, and leaves the storage's role to a current one", async (t) => {
+    const { context, send } = await twoUsers(t);
+    const released = await context.newPage();
+    await released.goto(site.url);
+    await released.evaluate((await bundle(page, {}, checkOut(releases.at(-1), 'sdk/js/src'))).outputFiles[0].text);
+    const refusal = await released.evaluate(async () => {
+      const storage = new sotto.IndexedDBStorage();
+      window.client = new sotto.Client({ url: `ws://${location.host}/brep`, storage, identity: await sotto.loadOrCreateIdentity(storage) });
+      return client.connect().catch((err) => err.message);
+    });
+    assert.match(refusal, /^denied: this program is too old for the relay/);
+
+    const current = await openTab(context);
+    assert.equal(current.key, await released.evaluate('client.key'));
+    await send(current, 'one', 'read');
+    assert.deepEqual([await got(current), await current.evaluate('client.secondary')], [['one'], false]);
   });
 
   test('json: the first tab returns while the second one is frozen, and waits again when that wakes', async (t) => {

@@ -16,7 +16,7 @@ export const releases = ['6ba59dc', 'fc6eaa5', 'a673ede', 'b8e068f6', 'd6342203'
 export const releasesFrom = (first) => releases.slice(releases.indexOf(first));
 
 /** Copies a folder of a release out of the Git history, and returns the copy's path. */
-function checkOut(release, folder) {
+export function checkOut(release, folder) {
   const dir = scratch();
   execFileSync('git', ['archive', '-o', join(dir, 'folder.tar'), release, folder], { cwd: root });
   execFileSync('tar', ['xf', 'folder.tar'], { cwd: dir });

@@ -104,12 +104,12 @@ export function checkLength(text: string, limit: number, remedy: string): void {
 }
 
 /**
- * Reports whether an error means that a single feature is unsupported. It is false if the client has stopped because its relay is
- * too old.
+ * Reports whether an error means that a single feature is unsupported. It is false if the client has stopped because it or its
+ * relay is too old.
  */
 export function isUnsupported(err: unknown): boolean {
   const { code, detail } = (err ?? {}) as Record<string, unknown>;
-  return code === 'unsupported-version' && detail !== 'relay-too-old';
+  return code === 'unsupported-version' && detail !== 'relay-too-old' && detail !== 'client-too-old';
 }
 
 /** For what the user has typed or pasted. Only the SDK's own message says what is wrong with it. */

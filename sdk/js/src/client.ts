@@ -379,7 +379,7 @@ export class Client extends Emitter<ClientEvents> {
    * Starts the client and resolves once it is logged in and has published its card, for which it
    * gives the relay 5 s. A new device also waits for the groups of its identity. A device that has just become shared waits
    * until the other devices can get the keys in its storage. Failed attempts are retried, so the call rejects
-   * only on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` with the detail `relay-too-old`.
+   * only on a permanent error, such as `denied`, `key-mismatch`, or `unsupported-version` at a relay of another release.
    * Aborting the signal ends the wait but does not stop the client.
    */
   async connect(signal?: AbortSignal): Promise<void> {

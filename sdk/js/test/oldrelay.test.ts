@@ -25,7 +25,11 @@ const tooOld = {
   detail: 'relay-too-old',
   message: 'unsupported-version: the relay is too old for this client; upgrade the relay',
 };
-const tooNew = { code: 'denied', detail: 'client-too-old', message: 'denied: this client is too old for the relay; upgrade the client' };
+const tooNew = {
+  code: 'unsupported-version',
+  detail: 'client-too-old',
+  message: 'unsupported-version: this client is too old for the relay; upgrade it',
+};
 
 function withChallenge(payload: Bytes): WebSocketClass {
   return filtered((f, pass) => pass(f.type === Type.handshake ? { ...f, payload } : f));

@@ -33,7 +33,7 @@ function checkNumber(challenge: Bytes): void {
     throw new SottoError('unsupported-version', 'the relay is too old for this client; upgrade the relay', false, 'relay-too-old');
   }
   if (number > protocolNumber) {
-    throw new SottoError('denied', 'this client is too old for the relay; upgrade the client', false, 'client-too-old');
+    throw new SottoError('unsupported-version', 'this client is too old for the relay; upgrade it', false, 'client-too-old');
   }
 }
 

@@ -46,7 +46,7 @@ export function isFinal(err: SottoError): boolean {
     case 'key-mismatch': case 'legacy-relay': case 'weak-key':
       return true;
   }
-  return err instanceof HeadersUnsupported || err.detail === 'relay-too-old';
+  return err instanceof HeadersUnsupported || err.detail === 'relay-too-old' || err.detail === 'client-too-old';
 }
 
 /** What a socket of the package ws offers. No other WebSocket shows the response that has refused it. */
