@@ -116,7 +116,7 @@ test('a stored card is refreshed at the first login, and serves if that fails', 
     relay.cards.set(bob.key, card.encoded);
     await client.forgetRelay(relay.url);
     await Promise.all([client.send(bob.key, 'x', { until: 'queued', ephemeral: true }), client.connect()]);
-    assert.deepEqual((await (await relay.conn()).frame(Type.sealed)).payload.slice(33, 41), card.id);
+    assert.deepEqual((await (await relay.conn()).frame(Type.sealed)).payload.slice(33, 41), card.letterKeyID);
   }
   const { client } = await withFakeRelay(t, {}, { ...options, token: () => Promise.reject(new Error('offline')) });
   client.connect().catch(() => {});
