@@ -20,13 +20,6 @@ import (
 
 const year = 365 * 24 * time.Hour
 
-// pause stops a relay for a time, which would otherwise take a tick for each second.
-func (n *node) pause(d time.Duration) {
-	n.stop()
-	time.Sleep(d)
-	n.run("")
-}
-
 // The recipient has no store, so it finds the letter's key only by the letter's time.
 func TestLetterThatHasWaitedForAYearOpensAtAnotherRelay(t *testing.T) {
 	for name, dials := range map[string]string{"the holder accepts": "a", "the holder dials": ""} {

@@ -257,7 +257,7 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
       window.client = new sotto.Client({ url: `ws://${location.host}/brep`, storage, identity: await sotto.loadOrCreateIdentity(storage) });
       return client.connect().catch((err) => err.message);
     });
-    assert.match(refusal, /^denied: this program is too old for the relay/);
+    assert.match(refusal, /^denied: the client is too old for the relay/);
 
     const current = await openTab(context);
     assert.equal(current.key, await released.evaluate('client.key'));

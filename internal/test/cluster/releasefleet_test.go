@@ -163,7 +163,7 @@ func TestReleasedFleetIsUpgradedRelayFirst(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.home.upgradeRelay()
-	f.checkRefused(t, "this program is too old for the relay; upgrade this program")
+	f.checkRefused(t, "the client is too old for the relay; upgrade the client")
 	f.home.upgradeClients()
 	f.checkHome(t)
 	f.checkMesh(t)

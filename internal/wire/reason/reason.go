@@ -22,8 +22,8 @@ const (
 // With the code denied.
 const (
 	// These two refuse a client or a relay with another protocol number. They are only shown to people.
-	TooOld = "this program is too old for the relay; upgrade this program, or reload the page"
-	TooNew = "the relay is too old for this program; upgrade the relay"
+	TooOld = "the client is too old for the relay; upgrade the client"
+	TooNew = "the relay is too old for the client; upgrade the relay"
 
 	Banned    = "banned by the operator"
 	Kicked    = "disconnected by the operator"

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/protocol"
 	"github.com/sotto-relay/sotto/mesh/internal/serial"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -51,6 +52,8 @@ type Dialer struct {
 
 	demand  *rate.Limiter
 	pending map[crypto.PublicKey][]frame.Brep // relays being dialled, and the frames for them
+
+	releaseWarnings rate.Sometimes
 }
 
 func (d *Dialer) backoff(failures int, configured bool) time.Duration {
@@ -143,6 +146,10 @@ func (d *Dialer) finish(o *outgoing, err error) {
 	switch {
 	case errors.Is(err, handshake.ErrSelf):
 		d.screen.markOwn(o.address, now)
+	case errors.Is(err, protocol.ErrOlder):
+		d.warnOfRelease(o, "mesh: cannot link with a relay of an older release; ask its operator to upgrade it")
+	case errors.Is(err, protocol.ErrNewer):
+		d.warnOfRelease(o, "mesh: cannot link with a relay of a newer release; upgrade this relay")
 	case !errors.As(err, &mismatch), o.introduced:
 	case d.cfg.AutoLink != nil && d.admission.keyless[o.address] != nil:
 		d.cfg.Log.Warn("mesh: a peer has a new key, which is accepted; to prevent that, configure the peer as URL#KEY",
@@ -174,6 +181,12 @@ func (d *Dialer) finish(o *outgoing, err error) {
 		d.screen.markDead(key, now)
 	}
 	d.cfg.Handler.Unreachable(key, now)
+}
+
+// warnOfRelease logs that a relay has another protocol number. It repeats that, since the first failure to link is usually
+// the other relay's restart.
+func (d *Dialer) warnOfRelease(o *outgoing, message string) {
+	d.releaseWarnings.Do(func() { d.cfg.Log.Warn(message, "address", o.address) })
 }
 
 // keepLinked maintains a link with a configured peer until the mesh stops. It runs without the

@@ -124,6 +124,8 @@ func New(exec *serial.Executor, dir *Directory, cfg *Config) *Network {
 		establish: n.establish,
 		demand:    rate.NewLimiter(demandRate, demandBurst),
 		pending:   make(map[crypto.PublicKey][]frame.Brep),
+
+		releaseWarnings: rate.Sometimes{Interval: time.Minute},
 	}
 	n.discovery = newDiscovery(n.Dialer)
 	n.Introducer = &Introducer{cfg: cfg.AutoLink, discovery: n.discovery}

@@ -3,6 +3,9 @@ package brep
 import (
 	"context"
 	"errors"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
@@ -21,6 +24,8 @@ type common struct {
 
 	memory *memory
 	locks  statelock.Locks // by key
+
+	releaseWarnings rate.Sometimes // releaseWarnings limits the warnings about peers of other releases.
 
 	// What the state store keeps.
 	blocks, contacts                       *keyLists
@@ -41,6 +46,8 @@ func (s *session) newCommon() any {
 	blocks, contacts := newBlocks(), newContacts()
 	return &common{
 		memory: newMemory(), blocks: blocks, contacts: contacts,
+		releaseWarnings: rate.Sometimes{Interval: time.Minute},
+
 		lists:        newListLoader(server, blocks, contacts),
 		cards:        table{bucket: cardsBucket, kept: keptCards, expires: true},
 		lastingCards: table{bucket: lastingBucket, kept: keptCards},

@@ -1,7 +1,9 @@
 package brep
 
 import (
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +22,9 @@ func TestClientWithAnotherProtocolNumberIsToldWhatToUpgrade(t *testing.T) {
 		reason.TooOld: {1, 2, 3},
 		reason.TooNew: {'s', 'o', 't', 't', 'o', 0, 0, protocol.Number + 1},
 	} {
-		bubble(t, nil, func(t *testing.T, r *rig) {
+		var log strings.Builder
+		withLog := func(r *rig) { r.server.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
+		bubble(t, withLog, func(t *testing.T, r *rig) {
 			conn := r.dial()
 			read := func() frame.Brep {
 				_, msg, err := conn.Read()
@@ -45,6 +49,7 @@ func TestClientWithAnotherProtocolNumberIsToldWhatToUpgrade(t *testing.T) {
 			assert.Equal(t, frame.CodeDenied, refusal.Code)
 			assert.Equal(t, want, refusal.Sentence)
 			assert.EqualValues(t, transport.ClosePolicy, closeOf(t, conn))
+			assert.Contains(t, log.String(), want)
 		})
 	}
 }
