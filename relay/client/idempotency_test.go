@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/internal/wire"
+	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -91,6 +92,39 @@ func TestRepeatsFromANewProducer(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// The relay drops a repeat while it still has the letter that was read, so only the earlier receipt can answer it.
+func TestRepeatOfAnEarlierClientsLetterThatHasJustBeenRead(t *testing.T) {
+	for _, isForged := range []bool{false, true} {
+		bubble(t, func(t *testing.T, r *rig) {
+			r.store = slowDeleteStore{r.store}
+			r.limit(relay.DialectLimits{})
+			alice, bob := testenv.NumberedIdentity(1), testenv.NumberedIdentity(2)
+			r.visit(bob, nil)
+			earlier := r.client(alice, nil)
+			send(t, earlier, bob, "x", IdempotencyKey("1"))
+			require.NoError(t, earlier.Close())
+
+			a := r.client(alice, watchProofs(func(proof *[64]byte) {
+				if isForged {
+					proof[0] ^= 1
+				}
+			}))
+			b := r.client(bob, nil)
+			handleWith(t, b, nil)
+			require.NoError(t, b.Close())
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, err := a.Send(ctx, bob.Public(), Text("repeat"), IdempotencyKey("1"), Until(Read))
+			if isForged {
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+			} else {
+				require.NoError(t, err)
+			}
+		})
 	}
 }
 

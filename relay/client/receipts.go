@@ -150,8 +150,11 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	to, ok := h.out.Recipient(r.ID)
 	switch {
 	case !ok:
-		h.out.ForgetOriginal(r.Recipient, r.ID)
-	case !brepclient.HasToken(r, to, h.keys.Token(to, r.ID)) && brepclient.VerifyAck(r, h.cfg.Identity.Public(), to) != nil:
+		isOwn := h.out.ForgetOriginal(r.Recipient, r.ID)
+		if !isOwn && wire.IsMarkedSealed(r.ID) && h.isProven(r, r.Recipient) {
+			h.out.NoteRead(r.Recipient, r.ID)
+		}
+	case !h.isProven(r, to):
 		if !h.warned {
 			h.warned = true
 			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's proof", "to", to)
@@ -161,6 +164,11 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 	default:
 		h.out.Confirm(r.ID, outbox.Read)
 	}
+}
+
+// isProven reports whether a read receipt has the proof of the given recipient.
+func (h *receiptHandler) isProven(r *frame.Receipt, to crypto.PublicKey) bool {
+	return brepclient.HasToken(r, to, h.keys.Token(to, r.ID)) || brepclient.VerifyAck(r, h.cfg.Identity.Public(), to) == nil
 }
 
 // quotaOf returns what a relay stores from one sender for one recipient.

@@ -8,7 +8,7 @@ import { LetterKeys } from '../src/crypto/letterkeys.js';
 import { type OpenKey, openSealed } from '../src/crypto/seal.js';
 import { PrivateKey } from '../src/crypto/xwing.js';
 import { Identity, type SottoError } from '../src/index.js';
-import { type Bytes, concat, hex, random, u16, u64, utf8 } from '../src/util/bytes.js';
+import { type Bytes, concat, fromHex, hex, random, u16, u64, utf8 } from '../src/util/bytes.js';
 import { decodeFrame, Flag, Type } from '../src/wire/frame.js';
 import { ackToSign, decodeSealed, frameToSign, ReceiptStatus } from '../src/wire/payload.js';
 import { collect, mockTime, requestIn, settled, withFakeRelay } from './helpers.js';
@@ -161,6 +161,23 @@ test('a token confirms only its own letter', async (t) => {
   assert.deepEqual(errors.map((err) => (err as SottoError).code), ['bad-signature', 'bad-signature']);
   conn.receipt(id, ReceiptStatus.acknowledged, bob.public, token, new Uint8Array(48));
   assert.equal((await read).status, 'read');
+});
+
+test("the read receipt of an earlier client's letter answers its repeat, unless it is forged", async (t) => {
+  const [identity, bob] = [await Identity.generate(), await Identity.generate()];
+  const earlier = await withFakeRelay(t, {}, { identity });
+  await earlier.client.connect();
+  const queue = (idempotencyKey: string) => earlier.client.send(bob.key, 'x', { idempotencyKey, until: 'queued' });
+  const [read, forged] = [fromHex((await queue('read')).id, 16)!, fromHex((await queue('forged')).id, 16)!];
+
+  const { relay, client } = await withFakeRelay(t, {}, { identity });
+  await client.connect();
+  const conn = await relay.conn();
+  const token = await new LetterKeys(identity).tokens.derive(bob.public, read);
+  for (const id of [read, forged]) conn.receipt(id, ReceiptStatus.acknowledged, bob.public, token, new Uint8Array(48));
+  await conn.seen();
+  const repeat = async (idempotencyKey: string) => (await client.send(bob.key, 'x', { idempotencyKey, until: 'queued' })).status;
+  assert.deepEqual([await repeat('read'), await repeat('forged')], ['read', 'queued']);
 });
 
 for (const receiptTokens of [true, false]) {

@@ -28,6 +28,16 @@ func (o *Outbox) NoteDiscarded(to crypto.PublicKey, id [16]byte, err error) {
 	o.noteOutcome(letterID{to, id}, err)
 }
 
+// NoteRead records a proven read receipt for a letter that an earlier client has sent.
+func (o *Outbox) NoteRead(to crypto.PublicKey, id [16]byte) {
+	o.update(func() {
+		o.noteOutcome(letterID{to, id}, nil)
+		if m := o.find(id); m != nil && m.To == to { // A repeat has been added while the receipt was verified.
+			o.confirm(m, Read)
+		}
+	})
+}
+
 // noteOutcome records that a letter was discarded, or with a nil error that it was read.
 func (o *Outbox) noteOutcome(id letterID, err error) {
 	o.outcomes.Put(id, err, time.Now().Add(outcomeTime))

@@ -156,6 +156,7 @@ export class Transmitter {
     const p = outbox.find(id);
     const isAccepted = r.status === ReceiptStatus.handed || r.status === ReceiptStatus.stored;
     if (p === undefined && isAccepted) this.abandoned.confirm(id, r.status === ReceiptStatus.handed, admission.quota);
+    if (p === undefined && r.status === ReceiptStatus.acknowledged) return this.lateRead(r.recipient!, r.id, r.signature!);
     if (p === undefined) return;
     this.options.channels.letters.confirmed(p, performance.now());
     if (f.flags & Flag.recipientConnected) p.lane!.backlog.notePresence((f.flags & Flag.recipientReading) !== 0);
@@ -173,6 +174,17 @@ export class Transmitter {
     }
     outbox.advance(p, 'read');
     outbox.settle(p);
+  }
+
+  /** Takes the read receipt of a letter that was not in the outbox, such as an earlier client's, so that it can answer a repeat. */
+  private async lateRead(recipient: Bytes, id: Bytes, proof: Bytes): Promise<void> {
+    const { outbox } = this.options;
+    if (!(await this.isProven(recipient, id, proof))) return;
+    outbox.outcomes.note(hex(recipient), id, 'read');
+    const repeat = outbox.find(hex(id)); // It may have been added meanwhile.
+    if (repeat === undefined || recipientOf(repeat.frame) !== hex(recipient)) return;
+    outbox.advance(repeat, 'read');
+    outbox.settle(repeat);
   }
 
   private async isProven(recipient: Bytes, id: Bytes, proof: Bytes): Promise<boolean> {
