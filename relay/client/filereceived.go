@@ -58,7 +58,7 @@ const maxSavedFiles = defaultFilesInDir
 // savedFiles holds the files that ReceivedFiles has not yielded. It is safe for concurrent use.
 type savedFiles struct {
 	logger *slog.Logger
-	ready  chan struct{} // with a capacity of one; signaled when take may have something
+	ready  chan struct{} // ready has a capacity of one. It is signaled when take may have something.
 
 	mu      sync.Mutex
 	queue   []FileEvent
@@ -84,7 +84,7 @@ func (s *savedFiles) take() (e FileEvent, ok bool) {
 	skipped := s.skipped
 	if ok = len(s.queue) > 0; ok {
 		e, s.queue, s.skipped = s.queue[0], s.queue[1:], 0
-		signal(s.ready) // for another loop
+		signal(s.ready) // Wake another loop that may be waiting.
 	}
 	s.mu.Unlock()
 	if skipped > 0 {

@@ -109,7 +109,7 @@ func usedIn(dir, but string) (files int, n int64, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		info, err := e.Info()
-		if err == nil && info.Mode().IsRegular() && e.Name() != but { // or it has gone meanwhile
+		if err == nil && info.Mode().IsRegular() && e.Name() != but { // An error means that the file has gone meanwhile.
 			files++
 			n += info.Size()
 		}

@@ -87,7 +87,7 @@ type Group struct {
 	parts *groupParts
 	name  groupdriver.Name
 
-	client *Client // for GroupTopics
+	client *Client // client is kept for GroupTopics.
 
 	acceptsLoss bool // see AcceptingLoss
 }

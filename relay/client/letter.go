@@ -21,7 +21,7 @@ type Letter struct {
 	ID   [16]byte         // set by the sender, or by the relay for a v1 sender; zero in a legacy session
 
 	Type crypto.ContentType // Raw, Text, JSON or File
-	Name string             // of a File: safe to join to a directory on this system
+	Name string             // Name is the name of a File. It is safe to join to a directory on this system.
 	Data []byte
 
 	Protection Protection

@@ -13,7 +13,7 @@ type Pending struct {
 	ID     [16]byte
 	To     crypto.PublicKey // zero for a publication
 	Made   time.Time        // when Send created the message
-	Size   int              // of the frame, in bytes
+	Size   int              // Size is the size of the frame in bytes.
 	Status Status           // the highest receipt so far, or Queued
 
 	// RecipientOnline reports that the recipient was connected, according to the relay's first receipt. It cannot be

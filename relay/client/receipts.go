@@ -86,7 +86,8 @@ func logFailures(logger *slog.Logger, message string) func(crypto.PublicKey, Rec
 func logWaits(logger *slog.Logger) func(crypto.PublicKey, error) {
 	var waits atomic.Uint64
 	return func(to crypto.PublicKey, refusal error) {
-		refused, ok := errors.AsType[*RefusedError](refusal) // whose text would advise sending them again
+		// The error's own text would advise sending the letters again, so only its code is logged.
+		refused, ok := errors.AsType[*RefusedError](refusal)
 		if ok && bits.OnesCount64(waits.Add(1)) == 1 {
 			logger.Warn("client: letters wait until the relay accepts them; they are sent again automatically",
 				"to", to, "code", refused.Code.String())
@@ -160,7 +161,7 @@ func (h *receiptHandler) handleRead(r *frame.Receipt) {
 			h.cfg.Logger.Warn("client: ignoring a read receipt without the recipient's proof", "to", to)
 		}
 		h.cfg.Trace.BadReceipt(to, r.ID)
-		h.out.Confirm(r.ID, outbox.Handed) // or one recipient could hold up messages to others
+		h.out.Confirm(r.ID, outbox.Handed) // Otherwise one recipient could hold up messages to others.
 	default:
 		h.out.Confirm(r.ID, outbox.Read)
 	}

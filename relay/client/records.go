@@ -21,7 +21,7 @@ const (
 	appRecordPrefix  = "app/"
 	maxAppRecordName = 128
 	maxAppRecords    = 32
-	maxAppRecordData = 128_000 // of all together
+	maxAppRecordData = 128_000 // maxAppRecordData limits the data of all these records together.
 )
 
 // Errors of the methods for records.

@@ -57,7 +57,7 @@ type sendOptions struct {
 	until     Status
 	retain    bool
 	idPrefix  string // the rest of the ID is random
-	sealer    sealer // of a publication; may be nil
+	sealer    sealer // sealer seals a publication. It may be nil.
 	deadline  time.Time
 	key       string
 	err       error // an option is invalid

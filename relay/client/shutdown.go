@@ -107,7 +107,7 @@ type ShutdownError struct {
 	Running int   // handlers, and calls such as Send, that had not returned; or else callers that lacked an answer
 	Stored  int   // queued messages without a receipt that the next Client with the same Store will send
 	Dropped int   // other queued messages without a receipt, and those that the relay has refused
-	Err     error // that of the context or of Client.Err, or else the latest refusal
+	Err     error // Err is the context's error or that of Client.Err, or else the latest refusal.
 }
 
 func (e *ShutdownError) Error() string {

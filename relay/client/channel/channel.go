@@ -40,7 +40,7 @@ type Channel struct {
 	readable sync.Cond
 	writable sync.Cond // also signaled for those who wait for the end
 	stream   *protocol.Stream
-	closed   bool  // by our application
+	closed   bool  // closed is set once our application has closed the channel.
 	bounced  bool  // a frame was not delivered, and the peer has not been heard since
 	err      error // why the channel has ended; nil until then
 
@@ -48,7 +48,7 @@ type Channel struct {
 	queriedAt time.Time
 
 	way       way
-	turn      *turn // at the writer of that way
+	turn      *turn // turn is the channel's turn at the writer of the current way.
 	relayTurn turn
 	peerMoved bool // a record has come over way.link
 
@@ -348,7 +348,7 @@ func (c *Channel) update() {
 		switch {
 		case c.err != nil:
 		case c.closed && end.Reason == protocol.Closed && c.stream.Delivered(),
-			end.Reason == protocol.Aborted && end.Abort != nil: // by AbortAfterDelivery
+			end.Reason == protocol.Aborted && end.Abort != nil: // AbortAfterDelivery has ended the stream.
 			c.finish(net.ErrClosed)
 		default:
 			c.finish(reasonError(end.Reason))

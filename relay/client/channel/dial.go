@@ -59,7 +59,7 @@ func (m *Mux) Dial(ctx context.Context, key crypto.PublicKey, service string) (*
 // dialPatiently dials until there is a channel, or a reason to stop waiting.
 func dialPatiently(ctx context.Context, t *table, key crypto.PublicKey, service string) (*Channel, error) {
 	var absentSince time.Time
-	var refusal error // of the previous attempt
+	var refusal error // refusal is the error of the previous attempt.
 	for pause := firstDialPause; ; pause = min(2*pause, maxDialPause) {
 		c, err := dial(ctx, t, key, service)
 		if err == nil {
@@ -93,7 +93,7 @@ func dialPatiently(ctx context.Context, t *table, key crypto.PublicKey, service 
 // A dialing is the entry for a handshake that we have started.
 type dialing struct {
 	answers chan []byte   // payloads; what does not fit is dropped
-	resend  chan struct{} // with a capacity of one
+	resend  chan struct{} // resend has a capacity of one.
 }
 
 func (d *dialing) receive(_ frame.Channel, payload []byte) {
@@ -117,7 +117,7 @@ func dial(ctx context.Context, t *table, key crypto.PublicKey, service string) (
 	if err := t.bind(ctx, t.receive); err != nil {
 		return nil, err
 	}
-	if err := t.checkRoom(key); err != nil { // before the cost of a key
+	if err := t.checkRoom(key); err != nil { // Check this before spending time on generating a key.
 		return nil, err
 	}
 	handshake, err := protocol.NewDialer(t.endpoints.Identity, t.endpoint, key, service)

@@ -20,7 +20,7 @@ import (
 
 const (
 	maxWaitingOpens = 256 // further ones are dropped, and sent again by their dialers
-	rejectRate      = 50  // per second, and in a burst
+	rejectRate      = 50  // rejectRate limits the rejections per second, and is also the size of a burst.
 
 	// probeInterval is how often a listener checks its connection. Dialers cannot tell it that they wait.
 	probeInterval = 10 * time.Second

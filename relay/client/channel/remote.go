@@ -11,7 +11,7 @@ import (
 
 const (
 	quietTime     = 5 * time.Second // without a record from a remote, after which it gets a PING
-	overdueTime   = 3 * time.Second // after that PING, and between the queries that follow
+	overdueTime   = 3 * time.Second // overdueTime is the wait after that PING, and between the queries that follow.
 	replacedTime  = time.Second     // between queries, once one has shown that the remote is gone
 	queryInterval = 200 * time.Millisecond
 )

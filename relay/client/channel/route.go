@@ -41,7 +41,7 @@ type route struct {
 	left     time.Time // when a channel last ended
 	linger   *time.Timer
 
-	heard        chan struct{} // with a capacity of one
+	heard        chan struct{} // heard has a capacity of one.
 	busy         chan struct{}
 	carried      atomic.Uint64
 	acknowledged atomic.Uint64

@@ -26,7 +26,7 @@ type routeID struct {
 // A router keeps the routes of a Mux, and runs the Finder of Options.Direct. Without that it is nil.
 type router struct {
 	finder   routing.Finder
-	life     context.Context // that of the Mux
+	life     context.Context // life is the lifetime of the Mux.
 	acceptor *acceptor
 	tasks    sync.WaitGroup // added to only under mu, while life lasts
 

@@ -16,7 +16,7 @@ import (
 // The limits on the calls that one Serve runs at a time. Further calls are refused.
 const (
 	maxRunningCalls, maxRunningCallsPerPeer = 4096, 256
-	maxRunningBytes, maxRunningBytesPerPeer = 128 << 20, 32 << 20 // of their requests
+	maxRunningBytes, maxRunningBytesPerPeer = 128 << 20, 32 << 20 // These limit the size of the calls' requests.
 )
 
 // A Handler answers a call from the given key. It is called concurrently, and may keep request. ctx is
@@ -159,7 +159,7 @@ func (s *callServer) start(ctx context.Context, call protocol.Call) {
 		defer s.quota.release(peer, len(call.Body))
 		defer s.cancel(call.ID)
 		if answer, ok := s.run(wanted, call); ok {
-			_ = sendCall(wanted, s.channel, &answer) // if it fails, nobody is waiting for it
+			_ = sendCall(wanted, s.channel, &answer) // If sending fails, nobody is waiting for the answer.
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (p posted) next([]byte, *endpoint.Conn) []byte { return p }
 // A writer sends the frames for the relay or for one direct path, one from each source in turn. A record is
 // sealed only when its turn has come, so it takes along everything that was written while it waited.
 type writer struct {
-	wake chan struct{} // with a capacity of one
+	wake chan struct{} // wake has a capacity of one.
 
 	mu       sync.Mutex
 	queue    []source // a channel is in it at most once

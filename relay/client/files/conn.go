@@ -21,7 +21,7 @@ var errReply = errors.New("files: the relay's reply is malformed")
 // that its methods are given must end with the connection.
 type conn struct {
 	relay    *exchange.Conn
-	handlers sync.Map // from a frame's ID to a func(fileframe.Reply)
+	handlers sync.Map // handlers maps a frame's ID to a func(fileframe.Reply).
 
 	up, down *sharedWindow
 

@@ -36,8 +36,8 @@ type File struct {
 	fetched   [][]byte // the plaintext of chunks
 	requested int64    // chunks
 	taken     int64    // chunks
-	hash      digest   // of those that are pending no more
-	unread    []byte   // of the content
+	hash      digest   // hash covers the chunks that are no longer pending.
+	unread    []byte   // unread is content that Read has not returned yet.
 	started   bool
 	err       error
 }

@@ -14,10 +14,10 @@ type plaintext struct {
 	header   []byte // what is left of it
 	content  *bufio.Reader
 	promised int64 // Options.Size
-	guessed  int64 // by seeking
-	err      error // of seeking
+	guessed  int64 // guessed is the size that was found by seeking.
+	err      error // err is the error from seeking.
 
-	size    int64 // of the content so far
+	size    int64 // size counts the bytes of content so far.
 	ended   bool
 	padding int64 // what is left of it, once the content has ended
 }

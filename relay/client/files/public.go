@@ -21,7 +21,7 @@ import (
 // This file implements spec files.md, "Public links".
 
 const (
-	maxPublicRequests = 4           // of one download at a time
+	maxPublicRequests = 4           // maxPublicRequests limits the simultaneous requests of one download.
 	publicStallTime   = time.Minute // without a byte, after which a request is given up
 	maxReason         = 300
 )
@@ -63,12 +63,12 @@ type publicRoute struct {
 	url      string
 	relay    string // its key in hex
 	turns    semaphore
-	answered atomic.Bool // by the relay, at least once
+	answered atomic.Bool // answered is set once the relay itself has answered.
 }
 
 type publicRequest struct {
 	method, query, body string
-	length              int // of the result
+	length              int // length is the expected length of the result.
 }
 
 func newPublicRoute(web *http.Client, relayURL string, ref Ref) (*publicRoute, error) {
@@ -162,7 +162,7 @@ func (p *publicRoute) check(response *http.Response, method string) error {
 	}
 	status := response.StatusCode
 	switch key := response.Header.Get(fileframe.RelayHeader); {
-	case key == "" && p.answered.Load() && status >= 500: // from a proxy, while the relay restarts
+	case key == "" && p.answered.Load() && status >= 500: // A proxy answers like this while the relay restarts.
 		return errInterrupted
 	case key == "" && (p.answered.Load() || status >= 500): // perhaps from a node of a cluster that lacks the route
 		reason := fmt.Sprintf("HTTP status %d instead of the relay's answer", status)

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	endOfLog = math.MaxUint64 // as the bound of a batch; the next seq is zero, which means the same to a relay
-	maxBatch = 1024           // entries that are asked for, or opened, at once
+	// endOfLog bounds a batch at the end of the log. The next seq is zero, which means the same to a relay.
+	endOfLog = math.MaxUint64
+	maxBatch = 1024 // entries that are asked for, or opened, at once
 )
 
 var errBatch = errors.New("history: the relay sent other entries than were asked for")

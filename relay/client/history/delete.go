@@ -58,7 +58,7 @@ func (l *Log) Delete(ctx context.Context, ids ...string) error {
 	}
 	for _, d := range all {
 		if p := l.writer.find(d.id); p != nil {
-			_ = p.wait(ctx) // if it has failed, it is not found
+			_ = p.wait(ctx) // If the append has failed, the search does not find the entry.
 		}
 	}
 	var members []crypto.PublicKey
@@ -137,8 +137,8 @@ type deletion struct {
 	announced bool     // the log has a notice after its last copy
 	copies    [][]byte // those that the relay can replace; see copySize
 
-	first        logs.Anchor // of the oldest copy
-	earlier      logs.Anchor // of the last entry of its run, if that run ends before it
+	first        logs.Anchor // first is the anchor of the oldest copy.
+	earlier      logs.Anchor // earlier is the anchor of the last entry of the same run, if the run ends before this entry.
 	mayBeDropped bool        // it was not found, and the log has lost entries among which it may have been
 }
 

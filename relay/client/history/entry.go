@@ -15,7 +15,7 @@ var errMalformed = errors.New("history: dropped a malformed entry")
 type Entry struct {
 	ID    string           // the same for all readers; empty for a snapshot, or if there are no items
 	From  crypto.PublicKey // the author, who signed it
-	Time  time.Time        // by the author's clock
+	Time  time.Time        // Time was read from the author's clock.
 	Items [][]byte
 
 	// Deleted is the ID of an entry that From has deleted. The application should remove that, if it has it.

@@ -33,8 +33,9 @@ type Page struct {
 
 // A trail is what a page passes on to the one before it.
 type trail struct {
-	deleted    *sync.Map // the IDs in the notices of this page and those around it
-	unverified []stamp   // of this page and later ones, in order; their predecessors must be in earlier pages
+	deleted *sync.Map // the IDs in the notices of this page and those around it
+	// unverified holds, in order, the stamps from this page and later ones whose predecessors must be in earlier pages.
+	unverified []stamp
 	walk       walk
 }
 

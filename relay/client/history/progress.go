@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxRuns   = 1024 // in all
+	maxRuns   = 1024 // maxRuns limits the recent and the older runs together.
 	maxRecent = 512
 	spareRuns = 8 // recent runs beyond one for each author
 
@@ -24,7 +24,7 @@ const (
 	olderRunsKept    = 16
 
 	maxTime     = 1<<(8*timeSize) - 1
-	clockMargin = 5 * 60 * 1000 // by which the clocks of a writer and of a snapshot's maker may differ, in ms
+	clockMargin = 5 * 60 * 1000 // clockMargin is how far the clocks of a writer and of a snapshot's maker may differ, in ms.
 )
 
 // A runName includes the author, so that nobody can use up the numbers of another's run.
@@ -139,7 +139,7 @@ func (p progress) judge(s stamp) verdict {
 		return afterGap
 	case s.number == 1 && previous != 0 && previous == s.previous.number: // had it been read, that run would have been forgotten first
 		return inOrder
-	case s.time < min(latest.horizon, latest.time): // or a writer whose clock was set back would seem to repeat itself
+	case s.time < min(latest.horizon, latest.time): // Without min, a writer whose clock was set back would seem to repeat itself.
 		return suspect
 	case s.number == 1 && (s.previous.number == 0 || previous != 0):
 		return inOrder

@@ -77,8 +77,8 @@ func (l *Log) whileMember(ctx context.Context) (context.Context, context.CancelC
 
 // A consumer takes the replies to a series of READ frames.
 type consumer interface {
-	anchor() logs.Anchor // after which to continue
-	loseAnchor()         // that entry is gone, so the replies begin with the oldest
+	anchor() logs.Anchor // anchor returns the entry after which reading continues.
+	loseAnchor()         // loseAnchor says that the anchor's entry is gone, so the replies begin with the oldest entry.
 	readPage(context.Context, *extension.View, *logs.Reply) error
 }
 
@@ -134,7 +134,7 @@ func (s *stallCounter) add(page *logs.Reply) {
 	if n := len(page.Entries); n > 0 {
 		last := page.Entries[n-1]
 		f, _ := frame.DecodeBrep(last.Frame)
-		if f.Type != frame.TypeSnapshot { // whose seq says nothing about those of entries
+		if f.Type != frame.TypeSnapshot { // A snapshot's seq says nothing about the seqs of entries.
 			seq = last.Seq
 		}
 	}
@@ -155,10 +155,10 @@ type reader struct {
 	log   *Log
 	yield func(*Entry, error) bool
 
-	skipped walk // since the last entry that was certainly new
+	skipped walk // skipped counts the entries since the last one that was certainly new.
 	outage  retry.Outage
 
-	caughtUp bool // that has been reported on this connection
+	caughtUp bool // caughtUp is set once catching up has been reported on this connection.
 	wanted   bool // a snapshot is due when the reader has next caught up
 	expired  bool // the next entry has to report that
 }

@@ -18,7 +18,7 @@ const replacesSize = len(crypto.PublicKey{}) + 8 + 4
 // A record is a stored APPEND frame that has been opened and checked.
 type record struct {
 	anchor logs.Anchor
-	size   int // of the frame
+	size   int // size is the size of the frame.
 	signer crypto.PublicKey
 	former bool
 	err    error // what is wrong with it; unless stamp has a number, the rest is unset
@@ -71,7 +71,7 @@ func (o *opener) record(f *storedFrame) *record {
 	r.stamp = stamp{position: r.head.position(r.author), fresh: r.head.fresh}
 	if b := t[fieldPrevious]; len(b) == linkSize {
 		previous := decodeLink(b)
-		r.previous = slices.Clone(b) // or it would keep the whole plaintext in memory
+		r.previous = slices.Clone(b) // Without a copy, the whole plaintext would stay in memory.
 		r.stamp.previous = position{counter: counter{r.stamp.run, previous.number}, time: millis(previous.time)}
 		if previous.run != r.head.run {
 			r.stamp.previous.run = nameRun(r.author, previous.run)

@@ -8,7 +8,7 @@ import (
 // A reread recognizes old entries when a reader has to begin again with the oldest one, as at a relay that was restored
 // or that the group has returned to. It goes by times for the runs that the cursor does not know (spec logs.md, "Gaps").
 type reread struct {
-	seq     uint64     // that of the lost anchor
+	seq     uint64     // seq is the seq of the lost anchor.
 	leading bool       // this is a feed, and no entry has been new yet
 	hasOld  bool       // an entry has been dropped
 	read    []position // those of a partial cursor, the latest first, unless they are dated in the future

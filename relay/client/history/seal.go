@@ -51,7 +51,7 @@ type storedFrame struct {
 
 // verifyAll decodes the entries of a page and checks their signatures, on all processors.
 func verifyAll(entries []logs.Entry) []storedFrame {
-	const entriesPerWorker = 16 // at least
+	const entriesPerWorker = 16 // This is the least work that is worth a worker.
 	frames := make([]storedFrame, len(entries))
 	var next atomic.Int64
 	work := func() {

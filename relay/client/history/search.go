@@ -69,7 +69,7 @@ func (l *Log) After(ctx context.Context, id string) (Cursor, error) {
 	}
 	at := page.Cursor()
 	if !target.found {
-		at.anchor.ID = [16]byte(parsed[idFrameAt:]) // which the relay does not have, so Read reports the gap
+		at.anchor.ID = [16]byte(parsed[idFrameAt:]) // The relay does not have this ID, so Read reports the gap.
 	}
 	return at, nil
 }
@@ -159,9 +159,9 @@ type runEnd struct {
 type search struct {
 	targets map[entryID]*deletion
 	lowest  map[runPrefix]uint32 // the lowest number seen of each target's run
-	latest  map[runPrefix]runEnd // of the same runs
+	latest  map[runPrefix]runEnd // latest holds the entry with the highest number in each of those runs.
 	found   int
-	copies  int    // of all targets
+	copies  int    // copies counts the copies of all targets.
 	oldest  uint64 // the time of the oldest one found
 	older   int    // how many records in a row were older than that
 	trimmed bool   // the log is empty, or has lost its first entries

@@ -229,7 +229,7 @@ func (w *writer) answer(conn *exchange.Conn, p *pending, r *logs.Reply) {
 		if i < 0 {
 			return
 		}
-		if r.Code != frame.CodeInternal { // after which the store may have it all the same
+		if r.Code != frame.CodeInternal { // After an internal error, the store may have the entry all the same.
 			p.inDoubt--
 		}
 		refused := outdatedBy(r, w.epoch)

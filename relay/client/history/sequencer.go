@@ -14,7 +14,7 @@ type sequencer struct {
 	gap      bool      // the next entry has to report one
 	lost     bool      // the anchor was gone, and nothing has been read since
 	anyStart bool      // the first entry need not begin the log: that was empty, or this is a page
-	latest   time.Time // of the last entry that was read
+	latest   time.Time // latest is the time of the last entry that was read.
 	reread   reread
 
 	// unverified, if not nil, gets the entries whose predecessors could not be checked.

@@ -10,8 +10,8 @@ var errEndless = errors.New("history: the relay sends entries without end")
 
 // readLimits say when a reader gives up on a relay (spec logs.md, "Reading").
 type readLimits struct {
-	entries int // that one walk passes
-	bytes   int // in those entries
+	entries int // entries limits the entries that one walk passes.
+	bytes   int // bytes limits the total size of those entries.
 	held    int // records that a page or a search keeps
 	repeats int // frames in a row that the relay has sent before
 }
@@ -29,7 +29,7 @@ type walk struct {
 	limits  readLimits
 	entries int
 	bytes   int
-	repeats int      // in a row
+	repeats int      // repeats counts consecutive frames that the relay has sent before.
 	seen    *seenIDs // nil until there is one
 }
 

@@ -51,9 +51,9 @@ type writer struct {
 
 	// All entries that are on their way have the same epoch, so the relay stores none after one that it finds outdated.
 	epoch uint32
-	held  *exchange.Conn // on which nothing is sent until all of those have been answered
+	held  *exchange.Conn // held is a connection on which nothing is sent until all entries that are on their way have been answered.
 
-	outage retry.Outage // while it lasts, only the first entry is sent
+	outage retry.Outage // During an outage, only the first entry is sent.
 }
 
 // A pending entry is guarded by writer.mu.
@@ -61,10 +61,10 @@ type pending struct {
 	store.Append
 	id        entryID
 	recorded  bool           // it may be sent
-	inherited bool           // from an earlier client
+	inherited bool           // inherited is set if an earlier client left the entry.
 	sent      bool           // a relay may have it
 	inDoubt   int            // its transmissions without a definite answer
-	conn      *exchange.Conn // on which it is being sent, or was last
+	conn      *exchange.Conn // conn is the connection on which the entry is being sent, or was last sent.
 	outdated  *outdated      // the refusal on that connection, if it is to be sealed again
 
 	awaited     bool // its caller waits for the result

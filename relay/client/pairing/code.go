@@ -27,7 +27,7 @@ type Code struct {
 }
 
 const (
-	minNumber, maxNumber = 1000, 9999 // of new codes
+	minNumber, maxNumber = 1000, 9999 // These bound the number in a new code.
 	maxDigits            = 9
 	minPrefix            = 4 // the letters that identify a word
 	maxWordLength        = 32

@@ -17,7 +17,7 @@ const (
 type cpace struct {
 	session []byte
 	scalar  *ristretto255.Scalar
-	share   []byte // for the peer
+	share   []byte // share is sent to the peer.
 }
 
 func newCPace(password, channelID, session []byte, seed [scalarSeed]byte) *cpace {

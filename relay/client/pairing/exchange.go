@@ -48,7 +48,7 @@ type exchange struct {
 	role      role
 	code      Code
 	purpose   string
-	own, peer crypto.PublicKey // as the channel has authenticated them
+	own, peer crypto.PublicKey // These are the keys that the channel has authenticated.
 	nonce     [nonceSize]byte  // random
 	seed      [scalarSeed]byte // random
 

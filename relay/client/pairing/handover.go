@@ -12,10 +12,10 @@ import (
 
 // The first byte of each message that links a device (spec pairing.md, "Linking a device").
 const (
-	kindAccept   = 1 // from the new device, whose user has agreed
-	kindIdentity = 2 // from the old device, followed by the text of an identity file
-	kindStored   = 3 // from the new device
-	kindDecline  = 4 // from either, in place of its first message
+	kindAccept   = 1 // The new device sends this when its user has agreed.
+	kindIdentity = 2 // The old device sends this, followed by the text of an identity file.
+	kindStored   = 3 // The new device sends this when it has stored the identity.
+	kindDecline  = 4 // Either device may send this in place of its first message.
 )
 
 // handoverTimeout includes the time that the users take to answer.

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	helloTimeout    = 10 * time.Second // from the match
-	exchangeTimeout = 30 * time.Second // from the peer's HELLO
+	helloTimeout    = 10 * time.Second // helloTimeout counts from the match.
+	exchangeTimeout = 30 * time.Second // exchangeTimeout counts from the peer's HELLO.
 	maxPause        = time.Second      // between rounds
 
 	// After a reconnect, a peer may search before it listens again.
@@ -37,10 +37,10 @@ type side struct {
 	purpose  string
 	options  *channel.Options
 	verified func(crypto.PublicKey) // may be nil
-	deadline time.Time              // of the search
+	deadline time.Time              // deadline ends the search.
 
 	unreached error  // the latest failure to reach a matched peer
-	words     string // of the latest exchange that has succeeded
+	words     string // words are the words of the latest exchange that has succeeded.
 }
 
 // run returns a channel that owns its Mux.
@@ -77,7 +77,7 @@ func (s *side) round(ctx context.Context, mux *channel.Mux) (*channel.Channel, e
 	if dials {
 		ch, err = dial(meeting, mux, peer, service)
 	} else {
-		e.onConfirmed = s.verified // before our last message, which the dialer waits for
+		e.onConfirmed = s.verified // It is called before our last message, which the dialer waits for.
 		ch, err = listener.Accept(meeting)
 	}
 	_ = listener.Close()

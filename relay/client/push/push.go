@@ -39,7 +39,7 @@ var ErrUnsupported = errors.New("push: the relay sends no pushes; its operator c
 
 // A Subscription says where pushes go, and for what. All letters cause one, unless they are quiet or muted.
 type Subscription struct {
-	Endpoint string // from the push service, which may want the PushKey of Client.Capabilities for it
+	Endpoint string // Endpoint comes from the push service, which may want the PushKey of Client.Capabilities before it issues one.
 
 	Logs  []*history.Log     // up to 1,024, whose entries cause pushes
 	Muted []crypto.PublicKey // up to 256 senders, whose letters cause none
@@ -154,8 +154,8 @@ type Message struct {
 	Count int // how many messages the push stands for, of which this is the latest
 
 	Letter *client.Letter
-	Entry  *history.Entry // with ID, From, Time and Items only
-	Log    *history.Log   // of Entry
+	Entry  *history.Entry // Entry has only ID, From, Time and Items set.
+	Log    *history.Log   // Log is the log that Entry belongs to.
 }
 
 // Open reads the body of a push, or its plaintext if the platform has decrypted it. It does not use the connection, and

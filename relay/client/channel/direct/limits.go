@@ -14,7 +14,7 @@ import (
 
 const (
 	maxPaths, maxPathsPerKey             = 64, 16 // attempts count too
-	maxAttempts, maxAttemptsPerKey       = 4, 2   // at once
+	maxAttempts, maxAttemptsPerKey       = 4, 2   // These limit simultaneous attempts.
 	attemptsAMinute, attemptsAMinuteEach = 30, 15
 
 	slotTimeout = 3 * time.Second
@@ -50,7 +50,7 @@ func (u *usage) hasRoom(paths, attempts int) bool {
 type keyState struct {
 	usage
 	failures   int
-	connection context.Context // to the relay, during its latest attempt
+	connection context.Context // connection stands for our connection to the relay during the latest attempt with this key.
 	ended      time.Time       // when its latest attempt or path ended
 	relayRate  float64         // bytes per second to it through the relay; zero if unknown
 }
@@ -105,7 +105,7 @@ func (l *limits) tryAcquire(connection context.Context, key crypto.PublicKey, di
 	}
 	kept := 0
 	if dials {
-		kept = 1 // for answering, or peers that dial each other would all wait for each other
+		kept = 1 // Keep one attempt for answering. Otherwise peers that dial each other would all wait for each other.
 	}
 	if !l.all.hasRoom(maxPaths, maxAttempts-kept) || !k.hasRoom(maxPathsPerKey, maxAttemptsPerKey-kept) {
 		return nil

@@ -18,9 +18,9 @@ type kind uint8
 
 const (
 	kindOffer kind = 1
-	kindBusy  kind = 2 // in place of the listener's offer: try again later
-	kindPing  kind = 3 // from the dialer; the listener returns it
-	kindGo    kind = 4 // from the dialer: connect now
+	kindBusy  kind = 2 // The listener sends this in place of its offer. It means "try again later".
+	kindPing  kind = 3 // The dialer sends this, and the listener returns it.
+	kindGo    kind = 4 // The dialer sends this. It means "connect now".
 )
 
 const (

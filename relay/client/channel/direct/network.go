@@ -47,7 +47,7 @@ func (systemNetwork) lookupIPv4(ctx context.Context, host string) netip.Addr {
 }
 
 func (systemNetwork) subnets() (all []netip.Prefix) {
-	for _, a := range localaddr.Ranked() { // if the system hides them, STUN may still find an address
+	for _, a := range localaddr.Ranked() { // If the system hides its addresses, STUN may still find one.
 		all = append(all, a.Prefix)
 	}
 	return all

@@ -37,7 +37,7 @@ type site struct {
 
 	server  netip.AddrPort // the relay's STUN service, or zero
 	mapped  netip.AddrPort // our address as that sees it, or zero
-	mapping net.Conn       // to the server; it keeps the router's mapping in place
+	mapping net.Conn       // mapping is connected to the server, and keeps the router's mapping in place.
 }
 
 func openSite(ctx context.Context, n network, relay *endpoint.Conn, dials bool) (*site, error) {

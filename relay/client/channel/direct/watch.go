@@ -25,7 +25,7 @@ const (
 
 // A fallback is what a path is compared with: the way through the relay.
 type fallback struct {
-	available func() bool // while it is not, even a stalled path is kept, since that may recover
+	available func() bool // While the relay is not available, even a stalled path is kept, since it may recover.
 	rate      float64     // in bytes per second; zero if unknown
 }
 

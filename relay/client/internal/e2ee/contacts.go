@@ -99,7 +99,7 @@ type contact struct {
 	store.Contact
 	loaded  bool
 	checked time.Time     // when the directory was last asked
-	took    time.Duration // by the latest lookup
+	took    time.Duration // took is how long the latest lookup took.
 }
 
 // NewContacts returns the contacts in a store. outdated is called when the directory has
@@ -255,7 +255,7 @@ func (cs *Contacts) cardFor(ctx context.Context, who crypto.PublicKey) (*crypto.
 			return nil, ErrCardWithheld
 		}
 		cs.reportOutdated(ctx, who, ErrCardWithheld)
-	case err == ErrCardRolledBack && usable: // as after a restore of the relay
+	case err == ErrCardRolledBack && usable: // This happens after a restore of the relay, for example.
 		cs.reportOutdated(ctx, who, err)
 	case required && !usable, err == ErrLegacyRecipient:
 		return nil, err

@@ -73,7 +73,7 @@ type Issuing uint8
 const (
 	Random         Issuing = iota
 	RandomOnDemand         // only in Issue and Supersede, for a client that does not publish them by itself
-	Derived                // as without a store
+	Derived                // Cards are derived, as they are without a store.
 )
 
 // A Keyring issues and renews the identity's cards, and opens what is sealed to them.
@@ -84,7 +84,7 @@ const (
 // identity has the same ones.
 type Keyring struct {
 	identity    *crypto.Identity
-	identityKey *crypto.OpenKey // for senders who know no card
+	identityKey *crypto.OpenKey // identityKey opens letters from senders who know no card.
 	issuing     Issuing
 	logger      *slog.Logger
 	now         func() time.Time
@@ -282,7 +282,7 @@ func (r *Keyring) maintain(ctx context.Context) error {
 	if !r.isPublished() {
 		return nil
 	}
-	cards := r.random // which is replaced, and never modified
+	cards := r.random // The slice is only ever replaced, never modified.
 	for i, old := range cards {
 		if !old.isObsolete(now, cards[i+1:]) || r.isNeeded(old.card.KeyID(), now) {
 			continue
@@ -355,7 +355,7 @@ func (r *Keyring) issue(ctx context.Context, above uint64, life time.Duration) e
 	if err != nil {
 		return err
 	}
-	from := now.Add(-clockSkew) // in case our clock is ahead of the relay's or a contact's
+	from := now.Add(-clockSkew) // Our clock may be ahead of the relay's or a contact's.
 	card, err := crypto.NewCard(r.identity, r.stored.UnusedSerial(serial), from, from.Add(life), keys)
 	if err != nil {
 		return err
@@ -366,7 +366,7 @@ func (r *Keyring) issue(ctx context.Context, above uint64, life time.Duration) e
 	}
 	err = r.stored.Put(ctx, card, keys)
 	if errors.Is(err, store.ErrCardExists) {
-		return r.load(ctx) // that card is as new as ours
+		return r.load(ctx) // The stored card is as new as ours.
 	} else if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ const askInterval, refusedInterval = 5 * time.Second, 5 * time.Minute
 // concurrent use.
 type Blocks struct {
 	requests *request.Table
-	waiting  sync.Map // from *context.CancelFunc to crypto.PublicKey
+	waiting  sync.Map // waiting maps a *context.CancelFunc to a crypto.PublicKey.
 }
 
 // Await returns true when key is blocked, or false when ctx is done. It asks the relay about blocks that

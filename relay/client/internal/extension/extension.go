@@ -92,10 +92,10 @@ type Rosters interface {
 type View struct {
 	Has     func(crypto.PublicKey) bool // reports whether a key is the owner or a member
 	Admins  roster.Admins
-	Removed []roster.Removal // as far as the client knows
+	Removed []roster.Removal // Removed lists the removals that the client knows of.
 	Keys    roster.LogKeys
 
-	Current roster.EpochKey // to write with
+	Current roster.EpochKey // Current is the key to write with.
 	Err     error           // why the client must not write, or nil
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	acceptedPause = 20 * time.Millisecond // in which changes of many groups collect
-	acceptedRetry = time.Minute           // after the record could not be written
+	acceptedPause = 20 * time.Millisecond // acceptedPause lets the changes of many groups collect.
+	acceptedRetry = time.Minute           // acceptedRetry is the wait after the record could not be written.
 )
 
 // The reasons why a group cannot be given an alias.
@@ -36,7 +36,7 @@ type Accepted struct {
 
 	mu      sync.Mutex
 	data    []byte         // the latest copy of the record
-	decoded acceptedRecord // of data; never modified
+	decoded acceptedRecord // decoded is the decoded form of data. It is never modified.
 }
 
 func newAccepted(d *Driver) *Accepted {

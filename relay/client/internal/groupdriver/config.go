@@ -136,7 +136,7 @@ type Incoming struct {
 	From   crypto.PublicKey
 	ID     [16]byte
 	Time   time.Time
-	Waited int64 // since when it has waited at the relay, in ms by the relay's clock, or zero
+	Waited int64 // Waited is the time since which the letter has waited at the relay, in ms by the relay's clock, or zero.
 	Sealed bool
 	Kept   bool // the relay has it until it is acknowledged
 

@@ -35,17 +35,17 @@ type Driver struct {
 	consent     *consent
 	invitations *invitationQueue
 	resealer    *resealer
-	listAgain   chan struct{} // with a capacity of one; see listAgainAfter
-	promoted    chan struct{} // with a capacity of one; see Login.Promoted
+	listAgain   chan struct{} // listAgain has a capacity of one; see listAgainAfter.
+	promoted    chan struct{} // promoted has a capacity of one; see Login.Promoted.
 
 	// stepping is the lock of the fields below. It is held while waiting for the Store, but never for the relay.
 	stepping Lock
 	running  map[logs.Group]*runningGroup
-	ended    map[logs.Group]Name // of former groups, which have a machine only while that has work
+	ended    map[logs.Group]Name // ended holds the names of former groups, which have a machine only while it has work.
 	env      groups.Env
-	conn     *exchange.Conn // while env.Status is Online
+	conn     *exchange.Conn // conn is the connection while env.Status is Online.
 	token    int            // the last one used
-	after    []func()       // to call once the lock is released
+	after    []func()       // after holds the functions to call once the lock is released.
 	caughtUp chan struct{}  // see CatchUp; may be nil
 }
 
@@ -129,14 +129,14 @@ func (d *Driver) Machines() (n int) {
 type runningGroup struct {
 	groups.Machine
 	address logs.Group
-	pending map[int]func(groups.Done) // by token
+	pending map[int]func(groups.Done) // pending is keyed by token.
 	timer   *time.Timer               // may be nil
 	storing chan struct{}             // closed when storeSoon has ended; may be nil
-	cost    int                       // of fetching its invitation, which is refunded if the client joins
-	rank    int                       // of that invitation
+	cost    int                       // cost is the cost of fetching the group's invitation. It is refunded if the client joins.
+	rank    int                       // rank is the rank of that invitation.
 	listed  uint32                    // see View.ListedIn
 
-	handlers atomic.Int32 // that are in call, and so wait for the group's letters to be queued
+	handlers atomic.Int32 // handlers counts the handlers that are in call, and so wait for the group's letters to be queued.
 }
 
 func (g *runningGroup) name() Name { return Name{g.Owner, g.ID} }

@@ -19,7 +19,7 @@ const (
 	invitationRate  = 1 << 10  // bytes a second
 	fetchOverhead   = 400      // bytes of the request, and of the reply's header
 
-	maxInvitationFetches = 4    // at a time; each may overdraw the allowance
+	maxInvitationFetches = 4    // maxInvitationFetches limits simultaneous fetches. Each may overdraw the allowance.
 	exemptRanks          = 4    // rows that are always fetched, since a stranger's signals may have used up the allowance
 	maxPostponed         = 1024 // the next login lists the others again
 	resumePause          = 10 * time.Millisecond
@@ -28,12 +28,12 @@ const (
 // An invitationQueue paces the fetches of invitations. It is safe for concurrent use.
 type invitationQueue struct {
 	tasks *Tasks
-	woken chan struct{} // with a capacity of one
+	woken chan struct{} // woken has a capacity of one.
 
 	mu        sync.Mutex
-	fetches   []func() // that wait for their turn; at most one for each group
+	fetches   []func() // fetches wait for their turn. There is at most one for each group.
 	workers   int
-	spent     int // of the allowance, at the time since
+	spent     int // spent is how much of the allowance was used up at the time in since.
 	since     time.Time
 	postponed []invitation // the next first
 }

@@ -17,7 +17,7 @@ import (
 type lastingCards struct {
 	cfg *Config
 	own *crypto.LastingCard
-	key *crypto.OpenKey // of own
+	key *crypto.OpenKey // key opens what is sealed to own.
 }
 
 // A cardSet has the cards of some members, and no entry for those without one.

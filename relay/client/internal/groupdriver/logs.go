@@ -27,7 +27,7 @@ type logAccess struct {
 	mu       sync.Mutex
 	compared []seenRoster // the latest that have caused a comparison
 
-	syncing sync.Map // of a Name to a channel that is closed when its call of View ends; see shareSync
+	syncing sync.Map // syncing maps a Name to a channel that is closed when its call of View ends; see shareSync.
 }
 
 // Logs returns what logs need of the groups.
@@ -71,7 +71,7 @@ func (l *logAccess) Host(ctx context.Context, conn *exchange.Conn, owner crypto.
 			if !table.Get(n).IsHosted() {
 				return failed
 			}
-			l.driver.Report(failed) // to tell some members
+			l.driver.Report(failed) // The group is hosted, so the failure only means that some members were not told.
 			_, err = l.View(ctx, conn, owner, id, nil)
 			return err
 		case !asked || !askedAsMember && v.State != nil:

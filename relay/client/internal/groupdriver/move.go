@@ -91,7 +91,7 @@ type announcement struct {
 	name         Name
 	url          string
 	theirs       *roster.Roster // the latest of the former relay, or nil
-	taken        *store.Move    // from there; may be nil
+	taken        *store.Move    // taken says whom the owner took along from the former relay. It may be nil.
 }
 
 func (a *announcement) run(ctx context.Context, conn *exchange.Conn) error {

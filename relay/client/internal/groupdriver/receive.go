@@ -42,7 +42,7 @@ func (r Receiver) Receive(l *Incoming) {
 	case signal.Kind == roster.NeedFrame:
 		r.requestFrame(signal.Group, l.From)
 		l.Acknowledge()
-	case signal.Kind < roster.Ask || signal.Kind > roster.NeedKey: // of a later release
+	case signal.Kind < roster.Ask || signal.Kind > roster.NeedKey: // This kind of signal is from a later release.
 		l.Acknowledge()
 	default:
 		letter := groups.Letter{Kind: groups.Kind(signal.Kind), Peer: l.From, Epoch: signal.Epoch}

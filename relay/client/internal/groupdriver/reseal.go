@@ -15,7 +15,7 @@ import (
 
 const (
 	resealInterval = 24 * time.Hour // between passes over all groups
-	resealAttempts = 3              // for one group, while other changes come first
+	resealAttempts = 3              // resealAttempts limits the attempts for one group when other changes keep coming first.
 
 	// The pauses after a pass, and after one that has changed a roster, in which members' requests collect.
 	lookupPause = time.Second
@@ -27,7 +27,7 @@ const (
 type resealer struct {
 	driver *Driver
 	cards  *lastingCards
-	woken  chan struct{} // with a capacity of one
+	woken  chan struct{} // woken has a capacity of one.
 
 	mu      sync.Mutex
 	due     map[Name]bool

@@ -31,9 +31,9 @@ type View struct {
 	Err        error           // see groups.Machine.Err
 	Moved      error           // see groups.Machine.Moved
 	released   chan struct{}   // closed when Holding ends
-	logKey     roster.EpochKey // that of its latest key
+	logKey     roster.EpochKey // logKey is the log key that belongs to the group's latest key.
 	Holding    bool            // publications must wait
-	synced     *exchange.Conn  // on which the relay has the same roster; may be nil
+	synced     *exchange.Conn  // synced is a connection on which the relay is known to have the same roster. It may be nil.
 	ListedIn   uint32          // the last epoch in which the relay has listed the client, or zero
 	Membership int             // counts the times that the client has joined or returned
 	absence    absence         // a time in which the relay's roster lacked the client, but the client kept its keys

@@ -92,7 +92,7 @@ func (b *book) find(ctx context.Context, secret invite.Secret) (*invite.Offer, e
 	if b.isShared(secret) {
 		_, o = withStored(b.copied(), o, secret)
 	}
-	if o != nil && o.IsForgotten(b.cfg.Driver.Clock.Now()) { // after an absence, it has not been deleted yet
+	if o != nil && o.IsForgotten(b.cfg.Driver.Clock.Now()) { // After an absence, a forgotten offer may not have been deleted yet.
 		return nil, nil
 	}
 	return o, nil

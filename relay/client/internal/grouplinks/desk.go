@@ -44,7 +44,7 @@ type Desk struct {
 	book    *book
 	passes  *passKeeper
 	joins   *Joiner
-	letters chan *deskLetter // with a capacity of maxLetters
+	letters chan *deskLetter // letters has a capacity of maxLetters.
 	open    atomic.Int32     // letters that are queued or being handled, and departures that are being sent
 	turn    groupdriver.Lock // held from reading a link until the decision is carried out
 
@@ -253,7 +253,7 @@ func (d *Desk) presented(ctx context.Context, l *deskLetter) (*invite.Offer, err
 type decision struct {
 	verdict   invite.Verdict
 	key       crypto.PublicKey
-	applicant invite.Applicant // before the verdict
+	applicant invite.Applicant // applicant is the applicant's state before the verdict.
 }
 
 // answer decides on a request, and carries that out.
@@ -353,7 +353,7 @@ func (d *Desk) admit(ctx context.Context, o *invite.Offer, s *groups.State, key 
 	if !d.driver.Table.Get(n).Has(key) || errors.Is(err, groups.ErrNewEpoch) {
 		return cmp.Or(err, groups.ErrNewEpoch)
 	}
-	d.driver.Report(err)                             // of telling the members, which is repeated
+	d.driver.Report(err)                             // Only telling the members can have failed, and that is repeated.
 	wasInterrupted := a.Counted && a.Rested.IsZero() // it has taken a use, but no addition was noted
 	if !s.Has(key) || wasInterrupted {
 		d.cfg.Requested(requestOf(o, key, a), true)
@@ -407,7 +407,8 @@ func (d *Desk) outlast(ctx context.Context, n groupdriver.Name, from, to uint32)
 
 // Departed implements groupdriver.Links. It moves the client's own links to the new epoch, and tells the admins.
 func (d *Desk) Departed(n groupdriver.Name, e groups.Departed, admins []crypto.PublicKey) {
-	d.driver.Report(d.book.outlast(d.cfg.Life, n, e.From, e.To)) // at once, for the requests that this device is deciding
+	// Do this at once, for the sake of the requests that this device is deciding.
+	d.driver.Report(d.book.outlast(d.cfg.Life, n, e.From, e.To))
 	departure := invite.Letter{Kind: invite.Departure, Owner: n.Owner, Group: n.ID, From: e.From, To: e.To}
 	d.open.Add(1)
 	d.driver.Tasks.Start(func() {

@@ -196,7 +196,7 @@ func (d *Desk) finishRevoking(ctx context.Context, secret invite.Secret) error {
 func (d *Desk) Waiting(ctx context.Context, n groupdriver.Name) (all []Request, _ error) {
 	s := d.driver.Table.Get(n).State
 	offers, err := d.book.currentOffers(ctx, n)
-	membersMayWait := admitsGuests(d.cfg.Connections.Current()) // to be let into the relay
+	membersMayWait := admitsGuests(d.cfg.Connections.Current()) // A member may still be waiting to be let into the relay.
 	for _, o := range offers {
 		for key, a := range o.Applicants {
 			if !a.Waiting || o.IsKnownToHaveEnded(s) {
@@ -228,7 +228,7 @@ func (d *Desk) Approve(ctx context.Context, n groupdriver.Name, key crypto.Publi
 	if err != nil {
 		return err
 	}
-	var refusal error // under another link, the key may fare better
+	var refusal error // After a refusal, the key may fare better under another link.
 	err = d.withOffers(ctx, n, errNoRequest, func(o *invite.Offer) (bool, error) {
 		if !o.Applicants[key].Waiting {
 			return false, nil

@@ -16,7 +16,7 @@ type nameCleaner struct {
 	driver    *groupdriver.Driver
 	naming    groupdriver.Lock // see Topics
 	publisher Publisher
-	report    func(error) // for errors of the Store
+	report    func(error) // report receives the errors of the Store.
 }
 
 // retained returns the blinded names under which the client has retained values. Each is cleared when its epoch

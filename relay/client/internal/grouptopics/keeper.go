@@ -15,7 +15,7 @@ import (
 // Limits of a valueKeeper (spec groups.md, "Publications").
 const (
 	maxKeptTopics = 64
-	maxKeptBytes  = 64 << 10 // of one value
+	maxKeptBytes  = 64 << 10 // maxKeptBytes limits the size of one value.
 	keeperBuffer  = 256      // publications
 	restorePause  = time.Second
 )
@@ -30,7 +30,7 @@ type valueKeeper struct {
 	publisher Publisher
 
 	mu       sync.Mutex
-	values   map[string]*keptValue // by topic
+	values   map[string]*keptValue // values is keyed by topic.
 	watching sync.WaitGroup
 }
 
@@ -98,7 +98,7 @@ func (k *valueKeeper) watch(ctx context.Context, topic string, v *keptValue) {
 	}
 	defer k.subs.Unsubscribe(feed, context.Canceled)
 	var ours []byte   // the client's value, if it is the last that a member has published
-	var due time.Time // for restoring that, or zero
+	var due time.Time // due is when to restore that value, or zero.
 	for {
 		p, err := nextBefore(ctx, feed, due)
 		s := k.table.Get(v.group)

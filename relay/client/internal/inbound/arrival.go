@@ -20,9 +20,9 @@ type Arrival struct {
 	Token    crypto.ReceiptToken // zero if the letter has none
 	Size     int
 	Deadline time.Time // may be zero
-	Waited   int64     // since when it has waited at the relay, in ms by the relay's clock, or zero
+	Waited   int64     // Waited is the time since which the letter has waited at the relay, in ms by the relay's clock, or zero.
 
-	Session *brepclient.Client // that delivered it most recently
+	Session *brepclient.Client // Session is the session that delivered the letter most recently.
 	Frame   frame.Brep         // without the payload
 	Key     store.SeenKey      // zero if its repeats cannot be recognized
 	Kept    bool               // the relay has it until it is acknowledged
@@ -40,7 +40,7 @@ type Arrival struct {
 	Tenure context.Context
 
 	line     *line // nil unless it is in a Queue
-	turn     int64 // of all senders' next letters, the one with the lowest is taken first
+	turn     int64 // Among the next letters of all senders, the one with the lowest turn is taken first.
 	queued   time.Time
 	taken    bool // it is being handled
 	passed   bool // it was skipped, and so is outside the relay's window; see lookahead.go

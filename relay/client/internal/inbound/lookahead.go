@@ -20,7 +20,7 @@ type lookahead struct {
 	uploads  int  // files that are being sent, whose receivers' answers must get through
 	starved  bool // a worker is idle, since all letters that are due have busy senders
 	watching bool // a call of passLetters is due
-	warned   bool // that the limits were reached
+	warned   bool // warned is set once a warning has said that the limits were reached.
 }
 
 // BeginUpload turns the lookahead on until end is called.
@@ -53,7 +53,7 @@ func (q *Queue) watchWindow() {
 // passLetters skips the letters that have waited for passAfter.
 func (q *Queue) passLetters() {
 	warn := false
-	defer func() { // after unlocking
+	defer func() { // The warning is logged after unlocking.
 		if warn {
 			q.cfg.Logger.Warn("client: unread letters are holding up files and group keys; consume them with Messages or Handle")
 		}

@@ -36,7 +36,7 @@ type Config struct {
 	Handlers *drain.Gate // is entered from Take to Release
 	Now      func() time.Time
 	Logger   *slog.Logger
-	IsWorker bool // which turns the lookahead off
+	IsWorker bool // IsWorker turns the lookahead off.
 
 	// ExpectsOthers reports whether a file or a group's key may be behind the letters. It is called with the lock.
 	ExpectsOthers func() bool
@@ -45,12 +45,12 @@ type Config struct {
 // A Queue is safe for concurrent use, but only one goroutine may add to it. Unexported methods that do not lock mu require it.
 type Queue struct {
 	cfg  Config
-	room chan struct{} // with a capacity of one; signaled when isFull may have changed
+	room chan struct{} // room has a capacity of one. It is signaled when isFull may have changed.
 
 	mu       sync.Mutex
 	lines    lines
 	unread   map[store.SeenKey]*Arrival          // the letters in lines that have a key
-	attempts *ttlcache.Cache[store.SeenKey, int] // of the letters that the relay has taken back
+	attempts *ttlcache.Cache[store.SeenKey, int] // attempts holds the attempt counts of the letters that the relay has taken back.
 	turns    int64                               // given out so far
 	quota    outbox.Load                         // what the relay stores from one sender; zero is unknown or unlimited
 	ahead    lookahead
@@ -172,7 +172,7 @@ func (q *Queue) Take(ctx context.Context, pool *Pool) (*Arrival, error) {
 func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err := ctx.Err(); err != nil { // under mu, because a failing worker cancels ctx before PutBack
+	if err := ctx.Err(); err != nil { // Check this under mu, because a failing worker cancels ctx before PutBack.
 		return nil, nil, err
 	}
 	if q.closed != nil && len(q.lines.due) == 0 {
@@ -180,7 +180,7 @@ func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-cha
 	}
 	a = q.next(pool)
 	if a == nil || q.paused || q.clock.awaited && !a.Deadline.IsZero() || !q.cfg.Handlers.Enter() {
-		if a != nil && q.closed != nil { // after a shutdown
+		if a != nil && q.closed != nil { // The client has shut down.
 			return nil, nil, q.closed
 		}
 		if q.more == nil {
@@ -247,7 +247,7 @@ func (q *Queue) signalRoom() {
 // that is for when it does. Up to unwritten letters may be recorded later.
 func (q *Queue) Consume(a *Arrival, unwritten int) {
 	if a.hasKey() {
-		q.cfg.Seen.AddSoon(a.Key, unwritten) // before it leaves unread, so that Classify finds it in one of the two
+		q.cfg.Seen.AddSoon(a.Key, unwritten) // Add the key before it leaves unread, so that Classify finds it in one of the two.
 	}
 	q.Forget(a)
 	a.Acknowledge()
@@ -330,7 +330,7 @@ func (q *Queue) Postpone(a *Arrival, delay time.Duration) {
 		delay = min(delay, a.Deadline.Sub(q.clock.now()))
 	}
 	l := a.line
-	q.lines.endWait(l) // which another call of Handle may have begun
+	q.lines.endWait(l) // Another call of Handle may have begun a wait.
 	var timer *time.Timer
 	timer = time.AfterFunc(delay, func() {
 		q.mu.Lock()

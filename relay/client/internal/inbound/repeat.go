@@ -12,7 +12,7 @@ type Verdict uint8
 
 const (
 	IsNew       Verdict = iota
-	IsConsumed          // under this ID: acknowledge it again
+	IsConsumed          // A letter with this ID has been consumed: acknowledge it again.
 	IsDiscarded         // tell its sender again, and acknowledge it without a signature
 	WasLate             // like IsDiscarded, for a letter whose deadline had passed
 	IsSpare             // nothing was consumed under its ID: acknowledge it without a signature

@@ -18,7 +18,7 @@ const (
 
 // An Append is the body of a log entry that the relay has not confirmed.
 type Append struct {
-	Number uint64 // from Appends.Next
+	Number uint64 // Number comes from Appends.Next.
 	Body   []byte
 }
 

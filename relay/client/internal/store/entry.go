@@ -31,10 +31,10 @@ const MaxPayload = 4 << 20
 
 // An Entry is an outgoing message that has no final receipt yet.
 type Entry struct {
-	Number   uint64 // from Journal.Next
+	Number   uint64 // Number comes from Journal.Next.
 	To       crypto.PublicKey
 	Made     time.Time
-	Deadline time.Time // or zero
+	Deadline time.Time // Deadline is zero if there is none.
 	Until    uint8
 	Frame    frame.Brep
 }

@@ -22,7 +22,7 @@ const trimDelay = time.Second
 type Journal struct {
 	bucket *bucket
 	last   atomic.Uint64   // the highest number in use
-	ctx    context.Context // of the eraser
+	ctx    context.Context // ctx is the eraser's context.
 	cancel context.CancelFunc
 	eraser sync.WaitGroup
 	hurry  chan struct{} // has a capacity of one; signaled if Erase was called since the eraser took its batch
@@ -39,8 +39,8 @@ type Journal struct {
 	deferred []string      // keys that wait for others before they become stale
 	timer    *time.Timer   // ends that wait
 
-	shared   map[uint64]*sharedRecord // by the numbers of their entries
-	outdated []*sharedRecord          // to be written again
+	shared   map[uint64]*sharedRecord // shared is keyed by the numbers of the records' entries.
+	outdated []*sharedRecord          // outdated holds the records that must be written again.
 	trimmer  *time.Timer              // runs trim, or nil
 }
 

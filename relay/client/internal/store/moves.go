@@ -16,7 +16,7 @@ const (
 
 // A Move says whom the owner took along when it moved a group away from a relay.
 type Move struct {
-	Serial  uint32 // of the list of admins at the new relay
+	Serial  uint32 // Serial is the serial of the list of admins at the new relay.
 	Members []crypto.PublicKey
 }
 

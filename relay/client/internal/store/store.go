@@ -53,7 +53,7 @@ var ErrFailed = errors.New("client: store")
 type Store struct {
 	State    inbox.State
 	Identity *crypto.Identity
-	Memory   inbox.Gauge // of State, if that is the memory of a client without a Store; otherwise nil
+	Memory   inbox.Gauge // Memory measures State, if that is the memory of a client without a Store. Otherwise it is nil.
 
 	// Failed receives the errors of background work and of undecodable records, with the prefix
 	// of their bucket.

@@ -20,7 +20,7 @@ type written struct {
 	records map[logs.ID]Append
 	unsaved map[logs.ID]Append
 	last    uint64      // the highest number in use
-	timer   *time.Timer // for saveSoon; nil unless that is waiting
+	timer   *time.Timer // timer belongs to saveSoon. It is nil unless a save is waiting.
 }
 
 func (s *Store) openWritten(ctx context.Context) (*written, error) {

@@ -62,7 +62,7 @@ const (
 // A Feed buffers what arrives for one subscription, room or watch. Adding to it never blocks: on
 // overflow, the oldest publications are replaced by a gap. It is safe for concurrent use.
 type Feed struct {
-	requested Key // by the application
+	requested Key // requested is the key that the application asked for.
 	maxQueued int
 	opener    Opener // may be nil
 	spare     bool   // see Set.SubscribeSpare
@@ -70,13 +70,13 @@ type Feed struct {
 	present   presenceSet
 
 	// Guarded by Set.mu.
-	key    Key           // as the relay sees it
+	key    Key           // key is the key as the relay sees it.
 	former []Key         // see Set.former
 	call   *request.Call // the first request, which Unsubscribe can withdraw; may be nil
 	alone  bool          // no other feed had the same key when that request was made
-	outage retry.Outage  // of the attempts to restore it
+	outage retry.Outage  // outage tracks the attempts to restore the subscription.
 
-	more    chan struct{} // with a capacity of one; signaled when take may have something
+	more    chan struct{} // more has a capacity of one. It is signaled when take may have something.
 	settled chan struct{} // closed at the relay's first answer, or at the end
 	done    chan struct{} // closed at the end
 
@@ -87,8 +87,8 @@ type Feed struct {
 	ahead     lookahead
 	values    knownValues
 	live      bool // the relay has confirmed it in this session
-	confirmed bool // in any session
-	members   int  // of a room
+	confirmed bool // confirmed is set if the relay has confirmed it in any session.
+	members   int  // members is the number of members, if this is a room.
 	err       error
 }
 
@@ -248,7 +248,7 @@ func (f *Feed) pop() (b *arrival, ok bool, err error) {
 	}
 	f.verifyAhead()
 	if len(f.queue)+len(f.late.held) > 0 {
-		signal(f.more) // for another goroutine
+		signal(f.more) // Wake another goroutine that may be waiting.
 	}
 	return b, true, nil
 }

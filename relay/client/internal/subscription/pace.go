@@ -16,7 +16,7 @@ const (
 // A pace is what a Set has told the relay on the current connection. It is guarded by Set.mu.
 type pace struct {
 	fast     bool
-	arrivals int // since the last check
+	arrivals int // arrivals counts the arrivals since the last check.
 }
 
 // checkPace is called for each publication. It lets the relay exceed the publication rate while the

@@ -49,7 +49,7 @@ func (f *Feed) NextPresence(ctx context.Context) (Presence, error) {
 // A presenceSet holds the keys that are in a room or online, and the changes that the application
 // has not read. It is safe for concurrent use.
 type presenceSet struct {
-	changed chan struct{} // with a capacity of one; signaled when next may have something
+	changed chan struct{} // changed has a capacity of one. It is signaled when next may have something.
 
 	mu      sync.Mutex
 	present map[crypto.PublicKey]struct{}
@@ -71,7 +71,7 @@ func (s *presenceSet) next() (p Presence, ok bool) {
 		return p, false
 	}
 	if p, s.unread = s.unread[0], s.unread[1:]; len(s.unread) > 0 {
-		signal(s.changed) // for another goroutine
+		signal(s.changed) // Wake another goroutine that may be waiting.
 	}
 	return p, true
 }

@@ -24,7 +24,7 @@ type knownValues struct {
 
 	signatures map[uint64]uint64 // the hash of each value's signature, by the hash of its topic
 	dropped    bool              // the buffer has dropped a value since the last request
-	timer      *time.Timer       // of the last request; may be nil
+	timer      *time.Timer       // timer belongs to the last request. It may be nil.
 }
 
 // describeValue returns the hashes of a publication's topic and signature. ok is false unless the publication sets or

@@ -32,7 +32,7 @@ type Set struct {
 	feeds    map[Key][]*Feed
 	leaving  map[Key][]*Feed    // renamed feeds by their old key, until the relay confirms the new one
 	former   map[Key][]*Feed    // feeds by their Opener's former names, as far as the relay allows
-	searches map[string]*search // by game
+	searches map[string]*search // searches is keyed by game.
 	crowded  bool               // there have been former names or spare feeds
 	pace     pace
 	closed   error
@@ -193,7 +193,7 @@ func (s *Set) add(f *Feed) error {
 		return s.closed
 	}
 	var err error
-	if f.key, err = f.currentKey(); err != nil { // under mu, so that Rename sees the feed or the feed sees the new name
+	if f.key, err = f.currentKey(); err != nil { // This runs under mu, so that Rename sees the feed or the feed sees the new name.
 		return err
 	}
 	s.followFormerNames(f) // first, so that the confirmation covers them; makeRoom gives them up if necessary
@@ -303,7 +303,7 @@ func (s *Set) Rename() {
 		}
 		signal(f.more)
 	}
-	for _, f := range sealed { // after all current names, in case the relay allows no more
+	for _, f := range sealed { // Former names come after all current ones, in case the relay allows no more.
 		if f.Err() == nil {
 			s.followFormerNames(f)
 		}

@@ -18,11 +18,11 @@ type feedback struct {
 	mu        sync.Mutex
 	accepted  bool
 	cancelled bool
-	reason    reason // for the cancel
+	reason    reason // reason says why the receiver cancelled.
 	have      int64  // index of the latest part that the receiver has, or -1
 	highest   int64  // the highest value of have so far
 	rewind    bool   // the parts after have must be sent again
-	rewinds   int    // since the last progress
+	rewinds   int    // rewinds counts the rewinds since the last progress.
 }
 
 func newFeedback() *feedback {

@@ -18,8 +18,8 @@ const maxOutcomes = 1024
 // offer was never seen.
 type outcome struct {
 	complete  bool
-	lastPart  uint32   // if complete
-	headerSum [32]byte // if complete
+	lastPart  uint32   // lastPart is set only if the transfer is complete.
+	headerSum [32]byte // headerSum is set only if the transfer is complete.
 	offer     [16]byte // ID of the message with part 0, if not complete
 
 	postponed *postponement // not nil if the parts stay at the relay

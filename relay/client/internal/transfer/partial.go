@@ -46,7 +46,7 @@ type partial struct {
 	root *os.Root
 	name string
 	file *os.File
-	hash hash.Hash // of the content so far
+	hash hash.Hash // hash covers the content so far.
 
 	size         int64
 	resumedParts int64 // complete parts that it had when it was opened

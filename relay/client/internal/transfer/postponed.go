@@ -22,7 +22,7 @@ const (
 // relay. A sender that is still there withdraws it, so it is reported only when that is decided.
 type postponement struct {
 	skippedParts
-	event   Event       // with the cause as Err
+	event   Event       // event has the cause in its Err.
 	partial string      // the path of the hidden file, if there is one
 	silence *time.Timer // runs until the event is reported
 }
@@ -126,7 +126,7 @@ func (r *receiver) awaitSpace(p *postponement, dir string, s Session) {
 type shortage struct {
 	file    *postponement
 	dir     string
-	session Session // in which its parts were skipped
+	session Session // session is the session in which the file's parts were skipped.
 }
 
 // checkShortages logs in again if there is room for one of the files.

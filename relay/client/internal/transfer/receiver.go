@@ -41,10 +41,10 @@ type receiver struct {
 // the sender repeat the offer, and continue after what is in that file.
 type download struct {
 	key    key
-	sender Peer // of the latest offer
+	sender Peer // sender is the sender of the latest offer.
 	header filepart.Header
 	layout layout
-	time   time.Time   // of the first offer
+	time   time.Time   // time is the time of the first offer.
 	stored *storedFile // nil unless the sender may leave the file at the relay
 
 	// Until the policy has decided.
@@ -58,9 +58,9 @@ type download struct {
 	missing    int64    // the value of next when a gap was last noticed
 	reported   int64    // the value of next when the sender was last told the position
 	reportDue  bool     // the sender is to be told the position at once
-	rewindDue  bool     // and to be told it again, so that it goes back there
+	rewindDue  bool     // The sender is to be told the position again, so that it goes back there.
 	progressed time.Time
-	reason     reason // that the sender has given for a cancel to come
+	reason     reason // reason is the reason that the sender has given for a cancel that is still to come.
 }
 
 func (d *download) describe() Offer {
@@ -256,7 +256,7 @@ func (r *receiver) handleDecision(v decision) {
 	switch d := v.download; {
 	case r.active[d.key] == nil: // it has ended meanwhile
 		v.file.remove()
-	case r.active[d.key] != d: // and was offered again, so the partial file may be in use
+	case r.active[d.key] != d: // It has ended and was offered again, so the partial file may be in use.
 		v.file.close()
 	case v.err != nil && v.temporary:
 		r.postpone(d, v.err)

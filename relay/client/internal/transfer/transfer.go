@@ -186,7 +186,7 @@ func (m *Manager) Take(msg *Message, content crypto.Content) error {
 		msg.ack()
 		return nil
 	}
-	return m.in.jobs.tryPost(0, func() { // after the parts that came before it
+	return m.in.jobs.tryPost(0, func() { // The cancel is handled after the parts that came before it.
 		m.in.handleCancel(k)
 		msg.ack() // only now, or an exit could leave those parts at the relay
 	})

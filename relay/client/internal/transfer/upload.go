@@ -51,7 +51,7 @@ type upload struct {
 	deposit  *deposit // nil if the file is not to be left at the relay
 
 	// The receiver would notice a change only at the end, when the sender may have left.
-	checksums  []uint32 // of the parts, from when sum was computed
+	checksums  []uint32 // checksums holds the checksum that each part had when sum was computed.
 	unreadable bool     // the upload has failed because of its source
 
 	next       int64 // index of the part to send next
