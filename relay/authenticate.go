@@ -45,7 +45,7 @@ type Credentials struct {
 // A Permit holds the terms on which [Server.Authenticate] admits a peer.
 type Permit struct {
 	Subject string    // names the user to operators; see SessionInfo
-	Expires time.Time // as in Grant
+	Expires time.Time // Expires has the same meaning as in Grant.
 
 	// Topics, if not nil, restricts the peer to these topics.
 	Topics *TopicPermissions
@@ -246,7 +246,7 @@ func (p *Port) CheckCredentials(c Credentials) error {
 type authentication struct {
 	port   *Port
 	hook   authenticator           // changed only before the first claim
-	permit *atomic.Pointer[Permit] // that of the port's identity
+	permit *atomic.Pointer[Permit] // permit points to the permit of the port's identity.
 
 	undecided atomic.Bool // a recheck has failed or was left out
 
@@ -325,7 +325,7 @@ func (a *authentication) renew(token string) error {
 func (a *authentication) recheck() (_ *Refusal, decided bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.undecided.Store(false) // before the call, whose answer may be older than a mark that is set meanwhile
+	a.undecided.Store(false) // Clear the mark before the call, whose answer may be older than a mark that is set meanwhile.
 	if a.permit.Load() == nil {
 		return nil, true
 	}

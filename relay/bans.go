@@ -161,14 +161,14 @@ func (s *Server) changeBans(ctx context.Context, change func(context.Context, *a
 	}
 	defer s.tasks.End()
 	return s.bans.changing.Do(ctx, s.State, admit.BanBucket, "", func(ctx context.Context) error {
-		if err := s.backend.node.syncBans(); err != nil { // for the change of the lock's previous holder
+		if err := s.backend.node.syncBans(); err != nil { // Pick up the change that the lock's previous holder made.
 			return err
 		}
 		table := s.admission.Bans()
 		if table.LoadErr != nil {
 			return s.CheckBans()
 		}
-		return change(context.WithoutCancel(ctx), table) // or the State and its copy could differ
+		return change(context.WithoutCancel(ctx), table) // Cancellation could leave the State and its copy different.
 	})
 }
 
@@ -205,7 +205,7 @@ func (b *bans) applyTo(table *admit.Bans) mirror.Apply {
 			s.log.Error("cannot read a stored ban, so nobody is admitted; "+admit.DamageRemedy, "key", item.Key, "err", err)
 		}
 		if !deleted && table == s.admission.Bans() {
-			s.tasks.Start(s.router.SignalWatchers) // for the mailbox's streams
+			s.tasks.Start(s.router.SignalWatchers) // Make the mailbox's streams notice the ban.
 			s.guests.recheckAll()
 		}
 	}

@@ -51,9 +51,9 @@ type ClusterStats struct {
 	Losses      uint64         // times the server has lost its membership
 	PendingPuts int            // messages that wait for their commit
 
-	PublishedBytes uint64 // to all nodes
-	SentBytes      uint64 // to single nodes: ephemeral messages, channel frames and copies
-	ReceivedBytes  uint64 // of both kinds
+	PublishedBytes uint64 // PublishedBytes counts the bytes sent to all nodes.
+	SentBytes      uint64 // SentBytes counts the bytes sent to single nodes: ephemeral messages, channel frames and copies.
+	ReceivedBytes  uint64 // ReceivedBytes counts the bytes received, whether published or sent to this node.
 	Dropped        uint64 // notices and copies for other nodes that found no room
 }
 

@@ -67,7 +67,7 @@ type waitingSender struct {
 	source  netip.Prefix
 	quota   delivery.Quota
 	flusher sendq.Flusher
-	settled chan Receipt // with a capacity of one
+	settled chan Receipt // settled has a capacity of one.
 }
 
 func (w *waitingSender) Source() netip.Prefix { return w.source }

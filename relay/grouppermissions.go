@@ -9,9 +9,9 @@ import (
 // GroupPermissions lists names. An entry that is a valid topic filter allows every name that it
 // matches, so "#" allows all. An empty list allows nothing.
 type GroupPermissions struct {
-	Rooms     []string // to join and send to: the groups of every realm but RealmBlind
-	Games     []string // to look for an opponent in
-	BlindKeys []string // to subscribe to, send to, and rotate from and to
+	Rooms     []string // Rooms lists the groups that the peer may join and send to, in every realm but RealmBlind.
+	Games     []string // Games lists the games in which the peer may look for an opponent.
+	BlindKeys []string // BlindKeys lists the keys that the peer may subscribe to, send to, and rotate from and to.
 }
 
 // checkGroup returns the refusal for a group, or nil. g may be nil.

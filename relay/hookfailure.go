@@ -48,7 +48,7 @@ type hookLog struct {
 	warned     time.Time
 	failedAt   time.Time
 	isFlapping bool // it has failed again soon after the previous warning
-	failures   int  // since the last end that was logged
+	failures   int  // failures counts the failures since recovery was last logged.
 }
 
 // failed records a failure. token is the peer's, which the hook may have quoted in its error.

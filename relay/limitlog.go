@@ -9,7 +9,7 @@ import (
 
 const (
 	limitQuietTime  = time.Minute // without hits, after which a limit is no longer reached
-	maxLoggedLimits = 256         // at a time; other dialects choose their own names
+	maxLoggedLimits = 256         // maxLoggedLimits is how many limits are tracked at a time. Other dialects choose their own names.
 )
 
 // A limitLog tells the operator when a limit begins to affect clients, and when that is over. It is safe for concurrent use.

@@ -23,7 +23,7 @@ type LogPermissions struct {
 type LogStats struct {
 	Appended  uint64 // entries stored
 	Snapshots uint64 // snapshots stored
-	Reads     int    // in progress, including those that wait for new entries
+	Reads     int    // Reads counts the reads in progress, including those that wait for new entries.
 }
 
 func (s *Server) buildLogs() {

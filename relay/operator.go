@@ -20,7 +20,7 @@ func (s *Server) Erase(ctx context.Context, to Address, seqs ...uint64) (int, er
 	if s.Inbox == nil {
 		return 0, nil
 	}
-	n, err := s.Inbox.Delete(context.WithoutCancel(ctx), canonical(to), seqs...) // or it could go uncounted
+	n, err := s.Inbox.Delete(context.WithoutCancel(ctx), canonical(to), seqs...) // A cancelled deletion could go uncounted.
 	if to.Realm == RealmLog {
 		s.announceLog(to)
 	} else if s.router.HoldsMessages(to.Realm) {

@@ -59,7 +59,7 @@ type Policy struct {
 // A PushInfo describes a notification that is about to be sent.
 type PushInfo struct {
 	To  Address
-	Log Address // of the entry, in RealmLog; zero for a letter
+	Log Address // Log is the address of the entry's log, in RealmLog. It is zero for a letter.
 
 	// Permit has the Subject, TokenID and Basis with which the subscriber's device has last logged in. It is nil if
 	// that login was at a release that did not store them. The Basis of a guest is "sotto-guest-v1", and the server has
@@ -92,7 +92,7 @@ type ConnInfo struct {
 type ClaimInfo struct {
 	Conn    ConnInfo
 	Address Address
-	Weak    bool   // as in Claim
+	Weak    bool   // Weak has the same meaning as in Claim.
 	Token   string // presented with the connection or in-band; may be empty
 }
 
@@ -112,12 +112,12 @@ type Grant struct {
 type SendInfo struct {
 	Conn     ConnInfo
 	From, To Address // To is a group or a topic when it is published
-	Size     int     // of the message in wire form, in bytes
+	Size     int     // Size is the size of the message in wire form, in bytes.
 }
 
 // A JoinInfo describes a request to join a group or subscribe to a topic filter.
 type JoinInfo struct {
 	Conn  ConnInfo
 	From  Address
-	Group Address // for Subscribe: the filter
+	Group Address // For Subscribe, Group is the topic filter.
 }

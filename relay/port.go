@@ -32,7 +32,7 @@ type Port struct {
 	conn     transport.Conn
 	identity *identity
 	source   netip.Prefix
-	gate     *admit.Gate     // that admitted the connection
+	gate     *admit.Gate     // gate is the gate that admitted the connection.
 	ctx      context.Context // done when the connection begins to end
 	cancel   context.CancelFunc
 	portHandle
@@ -41,7 +41,7 @@ type Port struct {
 	binding *binding
 	session Session
 	login   login
-	origin  delivery.Origin // of the messages that the session sends
+	origin  delivery.Origin // origin is the origin of the messages that the session sends.
 
 	// The parts. Each has its own locks.
 	calls     serializer
@@ -53,7 +53,7 @@ type Port struct {
 	clustered *clustered.Session // nil without a Cluster
 	auth      *authentication    // nil without Server.Authenticate
 
-	x25519Key atomic.Pointer[[32]byte] // that the session has proven, or nil
+	x25519Key atomic.Pointer[[32]byte] // x25519Key is the key that the session has proven to hold, or nil.
 
 	ending atomic.Bool
 	muted  atomic.Bool // replies are dropped until the session is closed; see consultFor

@@ -37,8 +37,8 @@ type reader struct {
 	// Owned by the reading goroutine.
 	inBatch             bool
 	prepaid             bool      // the last costly message was free, so its token pays for the next
-	batches             uint32    // that have begun
-	messages, bytes     int32     // in the batch
+	batches             uint32    // batches counts the batches that have begun.
+	messages, bytes     int32     // These count the messages and bytes of the current batch.
 	now                 time.Time // when the batch began
 	messageTab, byteTab admit.Tab // what the batch has taken from the rates
 	resume              *time.Timer
@@ -292,7 +292,7 @@ func (r *reader) waitFor(ready <-chan struct{}) bool {
 		return true
 	default:
 	}
-	if r.receiving { // on the reading goroutine; see pause
+	if r.receiving { // This call is on the reading goroutine; see pause.
 		r.throttled.Store(true)
 		r.endBatch()
 		defer r.beginBatch()

@@ -15,8 +15,8 @@ import (
 // The relay cannot tell a sealed answer from a command, so list everybody whom the peer must answer, or from whom it
 // accepts channels or large files.
 type RecipientPermissions struct {
-	Keys  [][32]byte // in RealmBrep and RealmMailbox; a crypto.PublicKey can be assigned to an element
-	Names []string   // in every other realm, such as RealmJSON; there are no wildcards
+	Keys  [][32]byte // Keys applies in RealmBrep and RealmMailbox. A crypto.PublicKey can be assigned to an element.
+	Names []string   // Names applies in every other realm, such as RealmJSON. There are no wildcards.
 }
 
 var errRecipientDenied = &Refusal{Code: CodeDenied, Reason: reason.RecipientDenied}

@@ -122,12 +122,12 @@ type Server struct {
 
 	// Set by init and constant afterwards.
 	log     *slog.Logger
-	limits  Limits          // with defaults
-	ctx     context.Context // for calls of the stores; ends after Shutdown
+	limits  Limits          // limits has the defaults filled in.
+	ctx     context.Context // ctx is used for calls to the stores. It ends after Shutdown.
 	cancel  context.CancelFunc
 	transit *budget.Budget // see Limits.TransitBytes
 	tasks   *tasks.Group   // what Shutdown waits for
-	backend backend        // for a single server or for a cluster
+	backend backend        // backend is the implementation for a single server or the one for a cluster.
 	mistake error          // if not nil, the server refuses to serve
 
 	// The parts. Each has its own locks.
@@ -311,7 +311,7 @@ func (s *Server) Drain(ctx context.Context) error {
 
 // Drain asks clients to return at random times, so that their logins do not arrive together.
 const (
-	returnInterval = 2 * time.Millisecond // on average, between two of them
+	returnInterval = 2 * time.Millisecond // returnInterval is the average time between the returns of two clients.
 	maxReturnTime  = 10 * time.Second
 )
 

@@ -15,10 +15,10 @@ type SessionInfo struct {
 	ConnInfo
 	Address Address // zero until the session has claimed one
 	Waiting int     // bytes in its outbox
-	Subject string  // of its Permit
+	Subject string  // Subject is the Subject of the session's Permit.
 	TokenID string  // likewise
 
-	X25519Key [32]byte // as in Credentials
+	X25519Key [32]byte // X25519Key is a key that a json client has proven to hold, or zero.
 }
 
 // Sessions iterates over the current sessions in unspecified order. No lock is held while

@@ -18,12 +18,12 @@ import (
 // and the inbox counts in Shared instead of Held.
 type Stats struct {
 	Accepted  uint64
-	Found     uint64 // in the inbox at the start
+	Found     uint64 // Found counts the messages that were in the inbox at the start.
 	Delivered uint64 // delivered to a connection or to another relay
 	Expired   uint64 // unread in the inbox
 	Dropped   uint64 // the sum of DroppedBy
 	DroppedBy map[string]uint64
-	Held      int64 // in outboxes, on the way to the inbox, and in it
+	Held      int64 // Held counts the messages in outboxes, on the way to the inbox, and in the inbox.
 	Shared    int64 // put into a cluster's inbox by this node, less those that it took out; may be negative
 	Refused   uint64
 	Ignored   map[string]uint64 // calls of Port.Ignored, by "dialect: label"; outside the equation
@@ -50,7 +50,7 @@ type counters struct {
 	_        [56]byte // keeps the busy counter above on a cache line of its own
 
 	ended, rejected codeCounters
-	ignored         sync.Map // from string to *atomic.Int64
+	ignored         sync.Map // ignored maps a string to an *atomic.Int64.
 }
 
 func (c *counters) ignore(what string) {

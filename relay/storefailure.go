@@ -16,8 +16,9 @@ type storeLog struct {
 	tasks *tasks.Group
 	start sync.Once
 
-	mu                    sync.Mutex
-	failures, atLastCheck int // since the last end that was logged
+	mu sync.Mutex
+	// failures counts the failures since recovery was last logged. atLastCheck is its value at the last check.
+	failures, atLastCheck int
 }
 
 func newStoreLog(log *slog.Logger, tasks *tasks.Group) *storeLog {

@@ -67,7 +67,7 @@ type question struct {
 // An answer is one node's result.
 type answer struct {
 	node     cluster.NodeID // zero without a cluster
-	Count    int            // of the sessions that were selected
+	Count    int            // Count is the number of sessions that were selected.
 	Sessions []Session      `json:",omitempty"`
 	Counters *Counters      `json:",omitempty"`
 }

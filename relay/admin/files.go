@@ -24,7 +24,7 @@ type FileList struct {
 	Bytes, Room int64
 
 	Sources []FileSource // the largest first
-	Total   int          // of the sources, including those that were left out
+	Total   int          // Total is the number of sources, including those that were left out.
 
 	// These are set only by a private relay.
 	Uploaders      []FileUploader `json:",omitempty"` // the largest first
@@ -82,9 +82,9 @@ func CheckFiles(ctx context.Context, state inbox.State, files blob.Store) (whole
 // ErasedFiles is the result of [Admin.EraseFiles] and [Admin.EraseUploads].
 type ErasedFiles struct {
 	Files  int
-	Source string // that has uploaded them, as in a FileSource; empty if none is recorded
+	Source string // Source is the source that uploaded the files, as in a FileSource. It is empty if none is recorded.
 
-	UnknownFiles int `json:",omitempty"` // that EraseUploads has kept because they have no known uploader
+	UnknownFiles int `json:",omitempty"` // UnknownFiles counts the files that EraseUploads kept because they have no known uploader.
 }
 
 var errNoSources = errors.New("nothing was erased, because a relay that is private or has its limits off does not record addresses")
@@ -104,7 +104,7 @@ func (a *Admin) EraseFiles(ctx context.Context, what string) (erased ErasedFiles
 			return erased, err
 		}
 		_, _ = hex.Decode(source[:], []byte(strings.TrimPrefix(what, sourcePrefix)))
-		if source != (filestore.Source{}) { // which stands for all files without one
+		if source != (filestore.Source{}) { // The zero source would match all files that have no source.
 			erased.Files, err = keeper.EraseFunc(ctx, func(f filestore.File) bool { return f.Source == source })
 		}
 		if err == nil && erased.Files == 0 && !host.OfServer(a.srv).LimitSources {

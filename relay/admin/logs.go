@@ -23,7 +23,7 @@ type Log struct {
 	// ID has 64 hexadecimal digits for a log. The first 32 are the ID of its group, which also stands for the roster.
 	ID      string
 	Kind    string             // feed, document or roster
-	Owner   crypto.PublicKey   `json:",omitzero"`  // of the group; zero if its roster is gone
+	Owner   crypto.PublicKey   `json:",omitzero"`  // Owner is the group's owner, or zero if the roster is gone.
 	Members []crypto.PublicKey `json:",omitempty"` // only of a roster; without the owner
 	Entries int                // including a snapshot, and expired ones that have not been purged
 	Bytes   int64

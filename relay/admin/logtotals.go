@@ -26,7 +26,7 @@ const ownerPrefix, sourcePrefix = "owner:", "source:"
 // A LogTotalQuery says how [Admin.LogTotals] adds up the logs.
 type LogTotalQuery struct {
 	By  string // owner or source
-	Max int    // as in a SessionQuery
+	Max int    // Max has the same meaning as in a SessionQuery.
 }
 
 // A LogTotal is what the groups of one owner have stored, or what one source has.

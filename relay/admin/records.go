@@ -18,11 +18,11 @@ import (
 
 // A RecordList is the result of [Admin.Records]. Sizes are those that count against relay.Limits.RecordBytes.
 type RecordList struct {
-	Keys        int // that have records
+	Keys        int // Keys is the number of keys that have records.
 	Bytes, Room int64
 
 	Sources []RecordSource // the largest first
-	Total   int            // of the sources, including those that were left out
+	Total   int            // Total is the number of sources, including those that were left out.
 }
 
 // A RecordSource is what the keys of one IPv4 address or IPv6 /48 have stored.

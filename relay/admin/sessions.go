@@ -114,7 +114,7 @@ type Kicked struct {
 
 type kickOrder struct {
 	Target Target
-	Reason string // for the peer
+	Reason string // Reason is shown to the peer.
 }
 
 // Kick ends the sessions of a target on all nodes, with relay.CodeDenied. Their undelivered messages

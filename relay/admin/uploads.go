@@ -30,7 +30,7 @@ type UploadFilter struct {
 
 // An Upload is a stored file whose uploader is known.
 type Upload struct {
-	ID         string // as [Admin.EraseFiles] takes it
+	ID         string // ID has the form that [Admin.EraseFiles] takes.
 	Uploader   crypto.PublicKey
 	Time       time.Time // when the upload was completed or, if it is unfinished, begun
 	Bytes      int64     // what it counts against the quotas

@@ -17,14 +17,14 @@ type piece struct {
 	due  time.Time
 	kind transport.Kind
 	data []byte
-	err  error // of reading: the end
+	err  error // err is the read error, if this piece is the end.
 }
 
 // A side is one of the two connections that a link joins.
 type side interface {
 	read() (transport.Kind, []byte, error)
 	write(k transport.Kind, b []byte, f *Faults) error
-	close(err error) // as the other side ended
+	close(err error) // close ends this side in the way that the other side ended.
 }
 
 // A link joins two sides, with four goroutines that end with either.
@@ -56,8 +56,8 @@ type way struct {
 	from, to side
 	queue    *queue
 	done     chan struct{} // closed when give has returned
-	luck     *rand.Rand    // of give
-	jitter   *rand.Rand    // of take
+	luck     *rand.Rand    // luck is used only by give.
+	jitter   *rand.Rand    // jitter is used only by take.
 }
 
 // take reads from one side.
@@ -101,7 +101,7 @@ func (w *way) give() {
 			p.data[w.luck.IntN(len(p.data))] ^= 1 << w.luck.IntN(8)
 		}
 		if !w.deliver(p, f) {
-			return // that side has ended: whoever reads from it passes that on
+			return // The receiving side has ended. The goroutine that reads from it passes that on.
 		}
 	}
 }

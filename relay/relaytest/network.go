@@ -74,7 +74,7 @@ type Network struct {
 	changed   chan struct{} // closed when faults change
 	links     map[*link]struct{}
 	opened    uint64
-	busy      [2]time.Time // until when the bandwidth is reserved
+	busy      [2]time.Time // busy is the time until which the bandwidth of each direction is reserved.
 	suspended int          // calls of Suspend that have not been resumed
 	closed    bool
 	wg        sync.WaitGroup

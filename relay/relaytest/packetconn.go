@@ -24,7 +24,7 @@ type packet struct {
 // from anybody else. Its methods may be called concurrently.
 type PacketConn struct {
 	network *PacketNetwork
-	peer    netip.AddrPort // if valid, for Read and Write
+	peer    netip.AddrPort // peer, if valid, is the address that Read and Write use.
 	at      netip.AddrPort // guarded by the network's lock
 
 	mu       sync.Mutex

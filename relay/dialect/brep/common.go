@@ -23,7 +23,7 @@ type common struct {
 	brepletter.Reader // tells the core which stored messages cause pushes
 
 	memory *memory
-	locks  statelock.Locks // by key
+	locks  statelock.Locks // locks has a lock for each key.
 
 	releaseWarnings rate.Sometimes // releaseWarnings limits the warnings about peers of other releases.
 

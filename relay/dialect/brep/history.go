@@ -10,7 +10,7 @@ import "github.com/sotto-relay/sotto/frame"
 type history struct {
 	entries     []entry  // the length is a power of two, at most 1<<15
 	details     []detail // details has one item for each entry. It is nil while all would be zero.
-	chains      []chain  // by hash
+	chains      []chain  // chains is indexed by hash.
 	first, next uint16   // the numbers of the oldest message and of the next one
 
 	// forgotUnread is set once a message has been dropped that was still in an inbox. From then on, an id that seems
@@ -33,7 +33,7 @@ type entry struct {
 	content uint32 // a keyed hash that tells apart messages with the same id
 	to      uint32 // see sent.hashDestination
 	earlier uint16 // the number of the next message in the chain
-	tick    uint8  // when it arrived; see memory.tick
+	tick    uint8  // tick says when the message arrived; see memory.tick.
 	status  frame.ReceiptStatus
 
 	storeFirst bool // a direct message with FlagStore

@@ -24,7 +24,7 @@ import (
 type keyLists struct {
 	bucket      string
 	maxOne      int   // entries in one list
-	maxAll      int   // and in all of them
+	maxAll      int   // maxAll limits the entries of all lists together.
 	errListFull error // errListFull refuses an entry beyond maxOne.
 
 	share fairshare.Guard

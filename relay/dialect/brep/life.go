@@ -21,7 +21,7 @@ type life struct {
 	session *session
 
 	halves int // looks at intervals of half a PingInterval
-	silent int // of those, since it was heard
+	silent int // silent counts the looks since the peer was last heard.
 
 	read int64 // Port.Progress at the last look
 

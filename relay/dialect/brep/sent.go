@@ -24,7 +24,7 @@ type sent struct {
 
 	// These describe the key as a recipient.
 	consumers    atomic.Int32 // its primary sessions
-	acknowledged atomic.Int64 // when one last sent ACK, in ms since 1970
+	acknowledged atomic.Int64 // acknowledged is when a primary session last sent an ACK, in ms since 1970.
 
 	// turn is held from where a message is found to be new until it is with its
 	// recipient or in the inbox. For a moment a sender may have two sessions, and the

@@ -300,7 +300,7 @@ func (s *session) refuseHandshake(err error) error {
 	s.port.Shared(relay.RealmBrep, s.newCommon).(*common).releaseWarnings.Do(func() {
 		server.Log.Warn("brep: refused a client or relay of another release; at most one is logged each minute", "reason", r.Reason)
 	})
-	s.replyError(relay.ID{}, r.Code, r.Reason) // on TCP, the end of a connection carries no reason
+	s.replyError(relay.ID{}, r.Code, r.Reason) // On TCP, the end of a connection carries no reason, so send it first.
 	return r
 }
 

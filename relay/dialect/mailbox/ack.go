@@ -69,7 +69,7 @@ func (h *handler) ack(w http.ResponseWriter, r *http.Request) error {
 		}
 		defer end()
 	}
-	ctx = context.WithoutCancel(ctx) // or the blobs could stay leased without being removed
+	ctx = context.WithoutCancel(ctx) // Cancellation could leave the blobs leased but not removed.
 	if err := h.blobs.acknowledge(ctx, p.key, blobs); err != nil {
 		return failed(err)
 	}

@@ -23,8 +23,8 @@ import (
 type answer struct {
 	w       http.ResponseWriter
 	flusher func() error  // nil if middleware prevents flushing
-	timeout time.Duration // for each chunk
-	until   time.Time     // of the whole answer; zero: as long as chunks are taken
+	timeout time.Duration // timeout applies to each chunk.
+	until   time.Time     // until is the deadline of the whole answer. If it is zero, the answer lasts as long as chunks are taken.
 	written int64         // bytes; they extend timeout and until
 	buf     []byte
 	begun   bool // something has been written

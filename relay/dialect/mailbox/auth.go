@@ -119,7 +119,7 @@ func (h *handler) turn(ctx context.Context, key crypto.PublicKey, id relay.ID) e
 // signedHere says whether a request is signed in its header.
 func signedHere(r *http.Request) bool {
 	a := r.Header.Get("Authorization")
-	return len(a) >= len(scheme) && strings.EqualFold(a[:len(scheme)], scheme) // as RFC 9110 has it
+	return len(a) >= len(scheme) && strings.EqualFold(a[:len(scheme)], scheme) // RFC 9110 makes the scheme case-insensitive.
 }
 
 // fromHeader returns the proof in the header of a request. Its target is what the

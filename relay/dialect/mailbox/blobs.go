@@ -117,7 +117,7 @@ func (t *localBlobs) remove(ctx context.Context, to crypto.PublicKey, blobs []he
 		return nil
 	}
 	ids, seqs := splitBlobs(blobs)
-	for _, id := range ids { // in order and each once, so the locks cannot deadlock
+	for _, id := range ids { // The ids are sorted and distinct, so the locks cannot deadlock.
 		if err := t.busy.lock(ctx, id); err != nil {
 			return err
 		}

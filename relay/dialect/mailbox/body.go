@@ -42,7 +42,7 @@ func (h *handler) readBody(w http.ResponseWriter, r *http.Request, limit int64) 
 		return body{}, errBodySize
 	}
 	timed := newTimedBody(r.Body, h.limits.ReadyTimeout, func(d time.Duration) {
-		httpconn.SetReadDeadline(w, time.Now().Add(d)) // or else the http.Server's holds
+		httpconn.SetReadDeadline(w, time.Now().Add(d)) // If this is not possible, the http.Server's deadline applies.
 	})
 
 	src := relay.Source(h.remote(r))

@@ -25,7 +25,7 @@ import (
 
 // ClientOptions configures [NewClient]. Zero fields select the defaults.
 type ClientOptions struct {
-	URL      string           // of the relay: "https://relay.example.org"; required
+	URL      string           // URL is the relay's URL, such as "https://relay.example.org". It is required.
 	Identity *crypto.Identity // required
 
 	// Relay pins the relay's public key. Signatures cover it, so they are invalid at other
@@ -77,7 +77,7 @@ type Client struct {
 	mu    sync.Mutex
 	relay *crypto.PublicKey // nil: not asked yet
 	last  int64             // timestamp given, in Unix milliseconds
-	ahead time.Duration     // of the relay's clock
+	ahead time.Duration     // ahead is how far the relay's clock is ahead of ours.
 }
 
 // A Letter is a blob that has been fetched.
@@ -89,7 +89,7 @@ type Letter struct {
 	Blob string
 
 	Stored time.Time // when the relay took it
-	ID     string    // for Ack; empty without a lease
+	ID     string    // ID is what Ack takes. It is empty if there is no lease.
 }
 
 // NewClient returns a client, or an error if an option is invalid or Identity is nil. It

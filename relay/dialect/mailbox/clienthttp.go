@@ -56,7 +56,7 @@ func (e *StatusError) lasting() bool {
 var errTooLarge = errors.New("mailbox: the answer is larger than ClientOptions.AnswerBytes; raise it, or fetch fewer blobs")
 
 const (
-	attemptTime = time.Minute      // of a request, without its waiting
+	attemptTime = time.Minute      // attemptTime limits a request, not counting the time that it asks the relay to wait.
 	clockSlack  = 10 * time.Second // a Date may be so old when it is read
 	sentenceMax = 200
 )
@@ -64,7 +64,7 @@ const (
 // A call is a request that may be made more than once.
 type call struct {
 	make func(context.Context) (*http.Request, error) // anew each time, since a signature counts once
-	read func(*http.Response) error                   // of an answer that is 200; nil: nothing
+	read func(*http.Response) error                   // read reads a response with status 200. It may be nil.
 	once bool                                         // retry only after a StatusError
 
 	retryUntil time.Time // zero: no limit

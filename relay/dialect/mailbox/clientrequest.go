@@ -65,7 +65,7 @@ func (c *Client) newRequest(ctx context.Context, method, path string, q url.Valu
 	}
 	if signFor != nil {
 		id, stamp, nonce := c.options.Identity, c.stamp(), make([]byte, nonceSize)
-		_, _ = rand.Read(nonce) // which never fails
+		_, _ = rand.Read(nonce) // rand.Read never fails.
 		sig := id.Sign(headerText(*signFor, method, r.URL.RequestURI(), body, stamp, nonce))
 		header.Set("Authorization", fmt.Sprintf("%skey=%s,ts=%s,nonce=%x,sig=%x", scheme, id, stamp, nonce, sig))
 		// The signature covers the prefix, so the relay needs it if a proxy strips it.

@@ -32,7 +32,7 @@ type ledger struct {
 	most   int // ids
 	each   int // those of one owner
 
-	loader *mirror.Loader // of read
+	loader *mirror.Loader // loader loads the ledger by calling read.
 
 	doubtsClock func() bool // see host.Server.DoubtsClock
 
@@ -52,11 +52,11 @@ type ledgerKey struct {
 
 // A record is what was added at once.
 type record struct {
-	key   string // of its item
+	key   string // key is the key of the record's item in the state store.
 	until int64  // Unix milliseconds
 	owner crypto.PublicKey
 	ids   []relay.ID
-	index int // in the heap
+	index int // index is the position in the heap.
 }
 
 // An account holds the records of one owner.
@@ -77,7 +77,7 @@ func (a *account) count() int {
 var floorID = relay.ID([]byte(label.MailboxFloor + "\x00"))
 
 const (
-	ledgerMost  = 1 << 20 // at about 200 bytes each
+	ledgerMost  = 1 << 20 // ledgerMost limits the ids, which take about 200 bytes each.
 	ledgerEach  = 1 << 14
 	sweepAtOnce = 4 // items deleted by one call; it adds one at most, so that keeps up
 )
@@ -155,7 +155,7 @@ func (l *ledger) raiseFloor(ctx context.Context, owner crypto.PublicKey, to time
 			}
 		}
 		l.mu.Unlock()
-		l.save(context.WithoutCancel(ctx), floor) // before the items that it replaces are deleted
+		l.save(context.WithoutCancel(ctx), floor) // Save the floor before the items that it replaces are deleted.
 		l.mu.Lock()
 		l.dead = append(l.dead, replaced...)
 	}

@@ -88,7 +88,7 @@ func (c *Client) Stream(ctx context.Context, handle func(context.Context, *Lette
 		case in.failed != nil:
 			return retry.Stop(in.failed)
 		case refused != nil && refused.Status == http.StatusUnauthorized && c.adjust(refused.clock):
-			return retry.Result{Err: err, RetryAfter: refused.RetryAfter} // with the relay's time
+			return retry.Result{Err: err, RetryAfter: refused.RetryAfter} // Try again with the relay's time.
 		case errors.Is(err, transport.ErrRejected) && !in.intercepted(err), errors.Is(err, errTooLarge):
 			return retry.Stop(err)
 		case refused != nil:
@@ -121,7 +121,7 @@ func (c *Client) streamOnce(ctx context.Context, in *inbound) error {
 			ended <- c.readEvents(reading, resp.Body, letters, silence)
 		}()
 		defer func() {
-			cancel() // which also ends the reading
+			cancel() // This also ends the reading goroutine.
 			for range letters {
 			}
 		}()
@@ -183,7 +183,7 @@ func (c *Client) readEvents(ctx context.Context, body io.Reader, letters chan<- 
 type inbound struct {
 	c      *Client
 	handle handleFunc
-	failed error               // of handle
+	failed error               // failed is the error that handle returned.
 	done   map[string]struct{} // ids of letters that were taken and may not be acknowledged yet
 
 	established bool // the relay has answered

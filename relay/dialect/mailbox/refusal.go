@@ -17,7 +17,7 @@ type refusal struct {
 	status     int
 	sentence   string
 	retryAfter time.Duration // zero: not said
-	err        error         // for the log
+	err        error         // err is only logged.
 }
 
 func (r *refusal) Error() string { return r.sentence }
@@ -67,7 +67,7 @@ type message struct {
 }
 
 func (h *handler) respond(w http.ResponseWriter, status int, m message) {
-	b, _ := json.Marshal(m) // of strings there is no error
+	b, _ := json.Marshal(m) // Marshaling strings cannot fail.
 	// An http.Server's own deadline counts from the beginning of the request.
 	httpconn.SetWriteDeadline(w, time.Now().Add(h.writeTimeout))
 	w.Header().Set("Content-Type", "application/json")

@@ -14,7 +14,7 @@ import (
 // A letter is what a request to store asks for.
 type letter struct {
 	from, to crypto.PublicKey
-	blob     []byte // in WTF-8 (package ecma)
+	blob     []byte // blob is encoded in WTF-8; see package ecma.
 }
 
 // id identifies a letter: the same blob of the same sender for the same recipient

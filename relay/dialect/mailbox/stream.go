@@ -80,7 +80,7 @@ type streaming struct {
 	// A blob whose lease ends while it may still be in a buffer is not sent again yet, or a
 	// slow link would fill up with copies.
 	sent        deadline.Transit
-	repeatAfter map[uint64]time.Time // by number in the mailbox
+	repeatAfter map[uint64]time.Time // repeatAfter maps a blob's number in the mailbox to the time when it may be sent again.
 }
 
 func (s *streaming) run(ctx context.Context) {

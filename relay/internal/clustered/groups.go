@@ -175,7 +175,7 @@ func (gs *Groups) sumOthers(rows []cluster.Row) (sum fanout.Summary) {
 // A groupPublication is what only the publisher's node knows about a publication.
 type groupPublication struct {
 	options fanout.Options
-	name    msg.Address // under which it was delivered
+	name    msg.Address // name is the group name under which the publication was delivered.
 	reached int
 }
 

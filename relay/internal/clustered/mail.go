@@ -156,7 +156,7 @@ func (p *post) end() {
 
 func (p *post) put(e *inbox.Entry, done func(inbox.Result)) {
 	quota := p.mail.Router.QuotaFor(&p.message, p.origin.Quota.Quota)
-	connected := quota // with StoreFirst, a single server would store it too
+	connected := quota // With StoreFirst, a single server would store the message too.
 	if !p.message.StoreFirst {
 		connected = p.mail.Router.QuotaFor(&p.message, p.origin.Quota.Connected)
 	}

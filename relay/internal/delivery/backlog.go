@@ -149,7 +149,7 @@ func (b *backlogReader) advance() (finished, readAgain bool) {
 	defer rc.mu.Unlock()
 	current := flow.generation == b.generation
 	if current && flow.catchUp(b.next) {
-		b.confirm.send() // under the lock, so that it precedes live messages
+		b.confirm.send() // Send the confirmation under the lock, so that it precedes live messages.
 	}
 	if current && flow.phase != live {
 		return false, flow.inFlight == 0

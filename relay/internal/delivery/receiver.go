@@ -31,7 +31,7 @@ func (rc *recipient) staysHere(m *msg.Message, reason offerResult) bool {
 	case rc.consumer == nil:
 		return false
 	case rc.consumer.isReceiver():
-		return reason != unavailable || rc.flow.forwarded == 0 // or a forwarded message could still come before it
+		return reason != unavailable || rc.flow.forwarded == 0 // Otherwise a forwarded message could still come before this one.
 	}
 	return rc.consumer.queue.Fits(m)
 }

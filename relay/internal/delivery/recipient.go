@@ -160,7 +160,7 @@ func (rc *recipient) beginPut(ordered bool) {
 	rc.mu.Lock()
 	s, wasLive := rc.consumer, rc.isLive()
 	rc.flow.divert()
-	rc.flow.inFlight++ // before the spilled messages can land and end the backlog
+	rc.flow.inFlight++ // Count the put before the spilled messages can land and end the backlog.
 	var left []sendq.Leftover
 	if wasLive {
 		left = s.queue.Spill()

@@ -10,13 +10,13 @@ import (
 
 // An alias is the former name of a group that has moved.
 type alias struct {
-	from, to   msg.Address // to may have become an alias as well
+	from, to   msg.Address // The new name, to, may have become an alias as well.
 	expires    time.Time
 	ownerCount *int // see Member.aliases
 
 	// Owned by the aliasSet.
 	hops  int // length of the longest chain of aliases that ends with this one
-	index int // in byExpiry
+	index int // index is the position in byExpiry.
 }
 
 func (a *alias) expired(now time.Time) bool { return !now.Before(a.expires) }
@@ -26,7 +26,7 @@ func (a *alias) expired(now time.Time) bool { return !now.Before(a.expires) }
 type aliasSet struct {
 	names    *directory
 	byExpiry indexheap.Heap[*alias]
-	incoming map[msg.Address]map[int]int // by target and hops, the number of aliases
+	incoming map[msg.Address]map[int]int // incoming counts the aliases by their target and their hops.
 }
 
 func (s *aliasSet) add(a *alias) {

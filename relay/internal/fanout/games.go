@@ -15,7 +15,7 @@ import (
 // value is empty.
 type Games struct {
 	mu     sync.Mutex
-	queues map[msg.Address]*list.List // of *waiter; never empty
+	queues map[msg.Address]*list.List // Each list holds *waiter values, and is never empty.
 }
 
 // A waiter is a member in the queue for a game. It is guarded by Games.mu.

@@ -38,7 +38,7 @@ type Groups struct {
 	moving     sync.RWMutex
 	aliases    aliasSet
 	aliasShare fairshare.Guard
-	expiry     *time.Timer // of the next alias
+	expiry     *time.Timer // expiry fires when the next alias expires.
 	stopped    bool
 }
 

@@ -65,7 +65,7 @@ type Member struct {
 	aliases *int                          // unexpired ones that it made; guarded by Groups.moving
 	games   map[msg.Address]*list.Element // guarded by Games.mu
 	topics  *Topics                       // set before its first subscription
-	spaces  []*space                      // in which it has had subscriptions
+	spaces  []*space                      // spaces lists the spaces in which the member has had subscriptions.
 	short   int                           // how many of its subscriptions have a short filter
 	replays replayQueue
 

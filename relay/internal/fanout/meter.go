@@ -20,7 +20,7 @@ const (
 type Meter struct {
 	Recipients int32 // see relay.DialectLimits.PublicationRecipients
 
-	cost       int32 // of the current publication, in recipients; at most Recipients
+	cost       int32 // cost is the cost of the current publication, in recipients. It is at most Recipients.
 	unpaid     int32 // the cost of earlier ones, less than Recipients
 	backlogged bool  // the outbox of one of the current recipients is half full
 	ahead      bool  // publications have been free since the last backlog

@@ -10,7 +10,7 @@ import (
 type Publisher struct {
 	Ledger  *ledger.Ledger
 	Flusher *sendq.Flusher
-	Conn    Conn // whose source is charged for retained values; may be nil
+	Conn    Conn // Conn is the connection whose source is charged for retained values. It may be nil.
 	Meter   Meter
 
 	publication       sendq.Publication

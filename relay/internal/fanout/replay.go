@@ -12,7 +12,7 @@ import (
 // A replay is the task of sending the retained values that match a new subscription.
 type replay struct {
 	filter  msg.Address
-	version uint64 // of the tree, with the subscription
+	version uint64 // version is the version of the tree once the subscription was added.
 	next    string // the first topic not examined yet; owned by the replayer
 }
 

@@ -16,7 +16,7 @@ import (
 
 // TopicsConfig holds what Topics depends on.
 type TopicsConfig struct {
-	Context context.Context // for calls of State
+	Context context.Context // Context is used for calls to State.
 	State   inbox.State     // persists retained values; may be nil
 	Tasks   *tasks.Group
 	Log     *slog.Logger
@@ -50,7 +50,7 @@ type Topics struct {
 	spaces    spaces
 	retained  retainedValues
 	histories histories
-	hits      sync.Pool // of *[]pubsub.Hit[*Member]
+	hits      sync.Pool // hits holds *[]pubsub.Hit[*Member] values.
 }
 
 // NewTopics returns topics without retained values; see Load.

@@ -90,7 +90,7 @@ type valueStore struct {
 	mu      sync.Mutex
 	dirty   map[msg.Address]struct{}
 	writing bool        // the goroutine is running
-	next    *writeRound // for those who wait for the topics that are dirty now; nil if nobody does
+	next    *writeRound // next is the round that will write the topics that are dirty now. It is nil if nobody waits for it.
 }
 
 // A writeRound is one attempt to write all dirty topics.

@@ -26,7 +26,7 @@ type subject struct {
 	elsewhere bool             // it is visible on another server
 	visible   int              // sessions
 	watchers  map[*Member]bool // whether the watcher was last told "online"
-	retry     *time.Timer      // for watchers that had no room; nil if none is due
+	retry     *time.Timer      // retry tries again to tell the watchers that had no room. It is nil if no retry is due.
 }
 
 // SetVisible sets whether m makes its address visible; see also [Groups.VisibilityChanged]. It

@@ -12,8 +12,8 @@ import (
 
 // Limits that the operator cannot change.
 const (
-	maxPasses     = 1024 // of one sponsor, including those that have ended and are not forgotten yet
-	maxApplicants = 256  // of one pass; as many as a link lets wait for approval
+	maxPasses     = 1024 // maxPasses limits one sponsor's passes, including those that have ended and are not forgotten yet.
+	maxApplicants = 256  // maxApplicants limits one pass's applicants to as many as a link lets wait for approval.
 )
 
 // An applicant may send a few letters at once, and then one an hour. All applicants of a pass share a second allowance.
@@ -59,15 +59,15 @@ type Standing struct {
 
 // A list has the entries and the passes in memory, and decides on them. It does no I/O, and has no lock.
 type list struct {
-	limit int // of one sponsor's guests
+	limit int // limit is the most guests that one sponsor may have.
 
 	entries map[Key]Entry
 	passes  map[string]Pass
 	devices map[string]DevicePass
 
-	guestsOf     map[string]int // by sponsor
-	passesOf     map[string]int // by sponsor
-	applicantsOf map[string]int // by pass
+	guestsOf     map[string]int // guestsOf counts the guests of each sponsor.
+	passesOf     map[string]int // passesOf counts the passes of each sponsor.
+	applicantsOf map[string]int // applicantsOf counts the applicants of each pass.
 
 	keyLetters  map[Key]ratelimit.Bucket
 	passLetters map[string]ratelimit.Bucket

@@ -36,9 +36,9 @@ func (s Stage) IsRestricted() bool { return s == Applicant || s == NewDevice }
 type Entry struct {
 	Format  int    `json:"v"`
 	Stage   Stage  `json:"stage"`
-	Pass    string `json:"pass,omitempty"`    // of an applicant
-	Sponsor string `json:"sponsor,omitempty"` // of a guest; see relay.Permit.Sponsor
-	Inviter []byte `json:"inviter,omitempty"` // of a guest or a user: the key of its pass's maker
+	Pass    string `json:"pass,omitempty"`    // Pass is the pass that an applicant has presented.
+	Sponsor string `json:"sponsor,omitempty"` // Sponsor is a guest's sponsor; see relay.Permit.Sponsor.
+	Inviter []byte `json:"inviter,omitempty"` // For a guest or a user, Inviter is the key that made its pass.
 	Since   int64  `json:"since"`             // Unix time
 }
 

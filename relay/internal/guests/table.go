@@ -21,7 +21,7 @@ import (
 // A Config has what a Table needs of its server.
 type Config struct {
 	State inbox.State
-	Limit int // of one sponsor's guests
+	Limit int // Limit is the most guests that one sponsor may have.
 	Log   *slog.Logger
 
 	// Sync returns when this node has applied the changes that others have completed.
@@ -129,7 +129,7 @@ func (t *Table) change(ctx context.Context, f func(context.Context) error) error
 		if err != nil {
 			return err
 		}
-		return f(context.WithoutCancel(ctx)) // or the State and its copy could differ
+		return f(context.WithoutCancel(ctx)) // Cancellation could leave the State and its copy different.
 	})
 }
 

@@ -189,7 +189,7 @@ func (t *Table) Revive(ctx context.Context, a msg.Address, name DeadName) error 
 	if err != nil {
 		return err
 	}
-	err = t.forgetDiscard(a, newJob(revived).key) // in case DeleteDead has failed halfway
+	err = t.forgetDiscard(a, newJob(revived).key) // DeleteDead may have failed halfway.
 	if err != nil {
 		return err
 	}

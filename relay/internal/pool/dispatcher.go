@@ -13,7 +13,7 @@ import (
 type dispatcher struct {
 	table   *Table
 	address msg.Address
-	terms   Terms  // of its first worker
+	terms   Terms  // terms are the terms of the dispatcher's first worker.
 	member  Member // nil on a single server; set before the first job is indexed
 
 	started    chan struct{} // closed when the first worker may have jobs
@@ -27,7 +27,7 @@ type dispatcher struct {
 	index      *index
 	workers    []*Worker
 	draining   *Worker     // gets no jobs until it is idle and can take a job that runs alone; may be nil
-	timer      *time.Timer // for the next postponed job
+	timer      *time.Timer // timer fires when the next postponed job is due.
 	timerDue   time.Time   // zero while the timer is stopped
 	mustRescan bool
 	released   []uint64 // entries that the indexer must read again

@@ -32,8 +32,8 @@ type job struct {
 	doubtful bool          // the current pass over the inbox has not found the job yet
 	seen     *job          // an entry with the same key that the indexer found while the job was taken
 	handed   time.Time     // when its worker got it
-	element  *list.Element // while it is due
-	place    int           // in index.later, while it is postponed
+	element  *list.Element // element is the job's list element while the job is due.
+	place    int           // place is the position in index.later while the job is postponed.
 }
 
 func newJob(e *inbox.Entry) *job {
@@ -66,7 +66,7 @@ type index struct {
 
 	// A job that is not taken is in one of these.
 	lanes map[msg.Address]*lane
-	turns list.List // of the lanes; the first is next
+	turns list.List // turns lists the lanes. The first one is served next.
 	alone list.List // the due jobs that must run alone
 	later indexheap.Heap[*job]
 

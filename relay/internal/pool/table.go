@@ -31,7 +31,7 @@ import (
 
 // Config holds what a Table depends on.
 type Config struct {
-	Context     context.Context // for calls of the stores
+	Context     context.Context // Context is used for calls to the stores.
 	Inbox       inbox.Store
 	State       inbox.State
 	Router      Router

@@ -23,13 +23,13 @@ type Peer interface {
 type Link struct {
 	Peer    Peer
 	Queue   *sendq.Queue
-	Flusher *sendq.Flusher // of the goroutine that reads from the connection
+	Flusher *sendq.Flusher // Flusher belongs to the goroutine that reads from the connection.
 	Terms
 }
 
 // Terms limit what a pool stores.
 type Terms struct {
-	Quota  inbox.Quota   // for dead jobs
+	Quota  inbox.Quota   // Quota applies to dead jobs.
 	TTL    time.Duration // how long finished jobs are remembered; zero means unlimited
 	Source netip.Prefix  // the source that is charged for the counts in the State
 }

@@ -27,10 +27,10 @@ const (
 type slot struct {
 	shared   *sharedBuffer // if nil, the bytes are in the batch's buffer
 	copy     *inboxCopy
-	from     msg.Address // for a publication, the filter that it matched, or its group
+	from     msg.Address // For a publication, from is the filter that it matched, or its group.
 	received time.Duration
 	ttl      time.Duration
-	seq      uint64 // for a publication, its Serial
+	seq      uint64 // For a publication, seq is its Serial.
 	id       msg.ID
 	size     int32
 	class    class
@@ -74,7 +74,7 @@ type batch struct {
 	data  [][]byte // the bytes of each slot; see index
 
 	// While the batch is pending.
-	removed, removedBytes int // that compact can reclaim
+	removed, removedBytes int // These count the slots and bytes that compact can reclaim.
 	firstPublication      int // no earlier slot is a publication
 	firstWildcard         int // nor one that matched by a wildcard
 

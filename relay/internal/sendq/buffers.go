@@ -24,8 +24,8 @@ func classCapacity(class int) int { return 1<<(class+minClassShift) + classHeadr
 type sharedBuffer struct {
 	refs   atomic.Int32
 	data   []byte
-	budget *budget.Budget // that data is charged to; may be nil
-	pool   *sync.Pool     // of its size class; nil for sharedPool
+	budget *budget.Budget // budget is what data is charged to. It may be nil.
+	pool   *sync.Pool     // pool is the pool of the buffer's size class, or nil for sharedPool.
 	page   *heldPage      // the rest of the message, or nil
 }
 

@@ -20,7 +20,7 @@ type Entries struct {
 	queued    int      // slots that were read from the inbox
 	delivered []uint64 // entries that can be deleted
 
-	copies   int    // whose put or slot has not ended yet
+	copies   int    // copies counts the copies whose put or slot has not ended yet.
 	storing  int    // copies whose put has not ended yet
 	lastCopy uint64 // the newest entry that is a copy
 
@@ -36,14 +36,14 @@ type Original uint8
 
 const (
 	StillQueued Original = iota
-	Written              // and acknowledged, if that is required
+	Written              // The message was written, and acknowledged if that is required.
 	TakenBack
 )
 
 // An inboxCopy links a slot to its copy in the inbox. The put and the slot end in either order.
 type inboxCopy struct {
 	seq       uint64 // zero if the put was refused
-	checksum  uint32 // of the data, if the put was refused
+	checksum  uint32 // checksum is the checksum of the data, if the put was refused.
 	putDone   bool
 	original  Original
 	unordered bool // entries before the copy may be unread, so reading must not continue after it

@@ -26,7 +26,7 @@ const (
 // and are dropped if there is no room. It exists only while it holds any.
 type fairQueue struct {
 	waiting lanes
-	memory  int // of the waiting packets and the unwritten part of the turn
+	memory  int // memory is what the waiting packets and the unwritten part of the turn take.
 
 	// The packets that are being written, which are of one kind, and their bytes. Only the writer
 	// changes them.

@@ -61,7 +61,7 @@ func (f *Flusher) Release() {
 	clear(queues)
 	f.mu.Lock()
 	if f.queues == nil {
-		f.queues = queues[:0] // for reuse
+		f.queues = queues[:0] // Keep the slice for reuse.
 	}
 	f.mu.Unlock()
 }

@@ -12,7 +12,7 @@ import (
 type packet struct {
 	data         []byte
 	kind         transport.Kind
-	counted      bool // in the ledger
+	counted      bool // counted is set if the ledger counts the packet.
 	older, newer *packet
 }
 
@@ -48,8 +48,8 @@ type lane struct {
 	oldest, newest *packet
 	memory         int
 	served         int   // bytes taken in the current round
-	prev, next     *lane // in the ring
-	index          int   // in the heap
+	prev, next     *lane // These are the lane's neighbors in the ring.
+	index          int   // index is the position in the heap.
 }
 
 var lanePool = sync.Pool{New: func() any { return new(lane) }}
@@ -58,7 +58,7 @@ var lanePool = sync.Pool{New: func() any { return new(lane) }}
 // empty.
 type lanes struct {
 	bySender map[uint64]*lane
-	current  *lane // of the ring; nil if there are no lanes
+	current  *lane // current is the lane of the ring whose turn it is, or nil if there are no lanes.
 	byMemory indexheap.Heap[*lane]
 }
 

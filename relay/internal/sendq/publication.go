@@ -15,7 +15,7 @@ const minSharedBytes = 128
 // not safe for concurrent use.
 type Publication struct {
 	Message *msg.Message
-	Serial  uint64 // of the retained value that the message has become, or zero
+	Serial  uint64 // Serial is the serial of the retained value that the message has become, or zero.
 
 	// Lost collects the retained values that [Queue.PushPublication] drops. The caller empties it after each push.
 	Lost []LostValue

@@ -24,7 +24,7 @@ func (r Result) OK() bool { return r <= NeedsFlush }
 
 // Meta is what the relay knows about a direct message besides its content.
 type Meta struct {
-	Received time.Duration // since the start of the server
+	Received time.Duration // Received is when the message arrived, measured from the start of the server.
 	Seq      uint64        // the inbox entry that it was read from, or zero
 	Shared   bool          // another session of the recipient has a copy
 }

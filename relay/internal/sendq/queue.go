@@ -64,7 +64,7 @@ type Config struct {
 	WindowMessages, WindowBytes int // limits on unacknowledged messages
 
 	WriteTimeout time.Duration
-	Start        time.Time // from which Meta.Received counts
+	Start        time.Time // Start is the time from which Meta.Received counts.
 }
 
 // A Queue holds what waits to be written to one connection. After Init, it is safe for concurrent
@@ -103,14 +103,14 @@ type Queue struct {
 
 	fair *fairQueue // nil if empty
 
-	usage   usage // of pending and the unwritten part of writing
+	usage   usage // usage covers pending and the unwritten part of writing.
 	charge  charge
 	entries Entries
 	gaps    *gaps // nil if there are none
 	tally   tally
 
 	changed chan struct{}    // closed by wakeWaiters; nil unless waitWhile is waiting
-	waiters [2]chan struct{} // by Waiter; see Progress
+	waiters [2]chan struct{} // waiters is indexed by Waiter; see Progress.
 	waiting [2]int32         // the calls of Progress that EndProgress has not matched
 }
 
@@ -168,11 +168,11 @@ func (q *Queue) AddCredit(n int) {
 
 // A Status is a snapshot of a queue.
 type Status struct {
-	Messages, Bytes   int  // that have not been written yet
+	Messages, Bytes   int  // These count what has not been written yet.
 	WildcardBytes     int  // the part of Bytes in publications that give way to other messages
-	HeldBytes         int  // that the peer must read or acknowledge to free the memory budget
+	HeldBytes         int  // HeldBytes is what the peer must read or acknowledge to free the memory budget.
 	PageBytes         int  // the part of HeldBytes in pages that have a budget.Hold
-	HalfFull          bool // by the number of messages
+	HalfFull          bool // HalfFull is judged by the number of messages.
 	HasGaps           bool // publications have been lost since the queue was last empty
 	RepliesBacklogged bool // they use over a quarter of their limit
 	Acks, Unproven    bool

@@ -31,7 +31,7 @@ func (q *Queue) Drain(ctx context.Context) (end func()) {
 func (q *Queue) Surrender() (left []Leftover) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.tally.post(q.config.Ledger) // before the caller moves the leftovers on
+	q.tally.post(q.config.Ledger) // Update the ledger before the caller moves the leftovers on.
 	for _, b := range slices.Clone(q.window.batches) {
 		left = q.disownBatch(left, b)
 		q.window.prune(b)

@@ -105,7 +105,7 @@ func (q *Queue) Vacate() []Leftover { return q.spill(true) }
 func (q *Queue) spill(dropEntries bool) (left []Leftover) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.tally.post(q.config.Ledger) // before the caller moves the leftovers on
+	q.tally.post(q.config.Ledger) // Update the ledger before the caller moves the leftovers on.
 	q.forgetRefusedCopies()
 	for _, b := range q.window.batches {
 		left = q.entries.copyBatch(left, b)

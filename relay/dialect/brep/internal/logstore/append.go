@@ -41,7 +41,7 @@ type pendingAppend struct {
 	id      [16]byte
 	log     logs.ID
 	frame   []byte // a copy for the log's tail, or nil
-	cost    int    // in the windows
+	cost    int    // cost is what the append takes from the session's and the server's windows.
 	result  inbox.Result
 	notify  func(seq uint64, members iter.Seq[[32]byte]) // may be nil
 

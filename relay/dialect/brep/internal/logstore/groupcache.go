@@ -6,12 +6,12 @@ import "container/list"
 // keeper.mu guards it.
 type groupCache struct {
 	limit, bytes int
-	groups       list.List // of unusedGroup, the longest unused first
+	groups       list.List // groups holds unusedGroup values, the longest unused first.
 }
 
 type unusedGroup struct {
 	group *group
-	cost  int // when it was listed
+	cost  int // cost is what the group cost when it was listed.
 }
 
 func (c *groupCache) add(g *group) {

@@ -31,7 +31,7 @@ type summary struct {
 	seq           uint64
 	size          int
 	expires       time.Time
-	source        netip.Prefix // that submitted it to this node, if known
+	source        netip.Prefix // source is the source that submitted the roster to this node, if known.
 	hasMembers    bool
 	hasEnded      bool
 	joinedIn      uint32 // depends on the key too; see storedRoster.joinedIn

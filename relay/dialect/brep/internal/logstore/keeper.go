@@ -57,7 +57,7 @@ type keeper struct {
 	store     store
 	space     *space
 	appends   appender
-	puts      *putretry.Repeater // for appends
+	puts      *putretry.Repeater // puts repeats the puts of appends.
 	refresher refresher
 	cached    cacheBudget
 	readPool  *budget.Pool // see readCharge

@@ -87,7 +87,7 @@ func (s *Session) end(address logs.Group) error {
 		if err != nil {
 			return err
 		}
-		_, err = g.current(ctx) // which updates the index
+		_, err = g.current(ctx) // Loading the roster updates the index.
 		return err
 	})
 }

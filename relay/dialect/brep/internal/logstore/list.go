@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	firstScanWait = 3 * time.Second // after which a listing makes do with an incomplete index
-	maxRowChecks  = 64              // at once; PostgreSQL answers concurrent reads with one statement
+	firstScanWait = 3 * time.Second // firstScanWait is how long a listing waits before it makes do with an incomplete index.
+	maxRowChecks  = 64              // maxRowChecks limits concurrent checks. PostgreSQL answers concurrent reads with one statement.
 
 	// Upper bounds for the size of a row, and of the rest of an answer.
 	rowBytes, answerBytes = 192, 128
@@ -46,7 +46,7 @@ type Listing struct {
 	// Blocked reports whether an owner's invitations are left out.
 	Blocked func(owner crypto.PublicKey) bool
 
-	Listener *Listener // of the peer, or nil
+	Listener *Listener // Listener is the peer's listener, or nil.
 }
 
 func (q *Listing) omits(row logs.GroupRow) bool {

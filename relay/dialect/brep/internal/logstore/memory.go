@@ -40,7 +40,7 @@ type turnMemory struct {
 	read *read
 	load budget.Hold
 	page budget.Hold
-	key  pageKey // that page is held for
+	key  pageKey // key identifies the page that the memory in page is held for.
 }
 
 // awaitPage waits for the memory that the read's last turn has lacked, if any.

@@ -217,6 +217,7 @@ func (r *read) moveToReport() *storedMove {
 		time.AfterFunc(wait, func() { r.session.schedule(r) })
 		return nil
 	}
-	g.moveReported.Store(true) // before the store is read, so an append that finds it unset is in that page
+	// Set this before the store is read, so that an append that finds it unset is in the page that is read.
+	g.moveReported.Store(true)
 	return m
 }

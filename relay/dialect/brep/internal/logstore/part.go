@@ -18,7 +18,7 @@ const splitLifetime = time.Minute
 // A splitRoster is a stored ROSTER frame that is prepared for reads in the modes logs.Part and logs.Invitation.
 type splitRoster struct {
 	seq    uint64
-	id     [16]byte // of the frame
+	id     [16]byte // id is the ID of the frame.
 	sender crypto.PublicKey
 	parts  *roster.Parts
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	maxReads = 1024 // of one session
+	maxReads = 1024 // maxReads limits the reads of one session.
 	readCost = 512  // the memory of an idle read that is the only one of its log, in bytes
 )
 

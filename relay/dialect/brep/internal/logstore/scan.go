@@ -29,7 +29,7 @@ type scanner struct {
 	keeper *keeper
 
 	mu        sync.Mutex
-	wanted    bool // since the last scan began
+	wanted    bool // wanted is set if a scan was asked for since the last one began.
 	scanning  bool
 	notBefore time.Time
 	complete  bool          // a scan has read all rosters

@@ -70,8 +70,8 @@ type Session struct {
 
 // A visit is what a session remembers of a group that it has used.
 type visit struct {
-	batch  uint32    // of frames, for which the roster has been checked
-	marked markCheck // of the last call of markUsed
+	batch  uint32    // batch is the batch of frames for which the roster has been checked.
+	marked markCheck // marked is the check that markUsed last made.
 }
 
 // NewSession returns the session of a port whose peer has logged in with key. No reply exceeds maxFrame.

@@ -100,7 +100,7 @@ func (s *Session) snapshot(f *frame.Brep, encoded []byte) (*group, error) {
 		if err != nil {
 			return err
 		}
-		if old.anchor.Seq > h.Anchor.Seq { // after a crash or an import
+		if old.anchor.Seq > h.Anchor.Seq { // This can happen after a crash or an import.
 			if e, err := k.store.find(ctx, h.Log, old.anchor); err != nil {
 				return err
 			} else if e != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	pageBytes   = 128 << 10 // of frames in a page, unless it has only one
+	pageBytes   = 128 << 10 // pageBytes limits the size of the frames in a page, unless it has only one.
 	deleteBatch = 1000
 )
 
@@ -146,7 +146,7 @@ func (s store) deleteBefore(ctx context.Context, a inbox.Address, end uint64) (d
 type page struct {
 	entries []logs.Entry
 	bytes   int
-	next    logs.Anchor // after which to continue
+	next    logs.Anchor // next is the anchor after which reading continues.
 	atEnd   bool        // the log had no later entry
 
 	backwards bool // it is for the mode logs.Before: atEnd says that there is no earlier entry, and next and bytes are unused

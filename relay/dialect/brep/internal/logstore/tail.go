@@ -40,7 +40,7 @@ type tail struct {
 
 	mu      sync.Mutex  // guards the rest, and is never held during I/O
 	reads   *read       // the first of a list
-	count   int         // of reads
+	count   int         // count is the number of reads.
 	cancel  func()      // ends the refresh that is reading the store, or is nil
 	placed  bool        // base is set, because a read has reached the end of the log
 	paused  bool        // see above
@@ -50,7 +50,7 @@ type tail struct {
 	entries []logs.Entry
 	bytes   int
 	latest  int       // the part of bytes that was added last
-	grown   time.Time // when that was
+	grown   time.Time // grown is when entries were last added.
 }
 
 func newTail(g *group, log logs.ID) *tail {
