@@ -22,22 +22,25 @@ const DefaultRelay = "ws://127.0.0.1:8080"
 // An Account is an identity at a relay. It serves one run of a command.
 type Account struct {
 	*Remote
-	Console       *console.Console
-	RelayKey      *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
-	RecordedKey   *crypto.PublicKey // from an earlier login, or nil; for MayLackState, required if no file can take a key
-	IdentityFile  string            // empty for the default
-	Identity      *crypto.Identity  // if not nil, it takes the place of IdentityFile, and there is no state directory
-	KnownRelays   string            // a file; empty for the default
-	KeepState     bool              // create the state directory if it is missing
-	MayLackState  bool              // do without the state directory if it cannot be opened
-	WaitsForRelay bool              // a refused first connection is tried again within the timeout
-	NoState       bool              // leave the state directory alone
-	Temporary     bool              // use a new identity that exists only in memory, instead of IdentityFile
-	AnyRelayKey   bool              // neither look up nor remember the relay's key; RelayKey still applies
-	NoNewRelays   bool              // check a key in KnownRelays, but add none
-	Direct        bool              // the user allows direct paths; see DirectPaths
-	Addressee     Contact           // whom the command is to reach, for messages; may be zero
-	Fallback      *Account          // at the user's own relay, if this one is at the Addressee's; may be nil
+	Console  *console.Console
+	RelayKey *crypto.PublicKey // if nil, the key in KnownRelays is required, or learned
+	// RecordedKey is the relay's key from an earlier login, or nil. With MayLackState, the relay must have this key if no
+	// file can store a key.
+	RecordedKey   *crypto.PublicKey
+	IdentityFile  string           // empty for the default
+	Identity      *crypto.Identity // if not nil, it takes the place of IdentityFile, and there is no state directory
+	KnownRelays   string           // a file; empty for the default
+	KeepState     bool             // create the state directory if it is missing
+	MayLackState  bool             // do without the state directory if it cannot be opened
+	WaitsForRelay bool             // a refused first connection is tried again within the timeout
+	NoState       bool             // leave the state directory alone
+	Temporary     bool             // use a new identity that exists only in memory, instead of IdentityFile
+	AnyRelayKey   bool             // neither look up nor remember the relay's key; RelayKey still applies
+	NoNewRelays   bool             // check a key in KnownRelays, but add none
+	Direct        bool             // the user allows direct paths; see DirectPaths
+	Addressee     Contact          // whom the command is to reach, for messages; may be zero
+	// Fallback is the account at the user's own relay, if this one is at the Addressee's. It may be nil.
+	Fallback *Account
 
 	IfUnreachable string // advice for a relay that cannot be reached; empty for the usual
 
@@ -53,7 +56,7 @@ type Account struct {
 	Configure   func(*client.Config)                  // has the last word; may be nil
 
 	// Connect sets these.
-	Key      crypto.PublicKey // of the identity; zero if that is Temporary
+	Key      crypto.PublicKey // Key is the identity's public key. It is zero if the identity is Temporary.
 	StateDir string           // empty if there is none
 	Shared   bool             // what IsShared reported
 

@@ -52,7 +52,7 @@ func (c Contact) Full() string {
 
 // A contactLine is a line of the file of contacts.
 type contactLine struct {
-	Contact        // of a bad line, only the Name, as far as it can be guessed
+	Contact        // For a bad line, only the Name is set, as far as it can be guessed.
 	folded  string // see foldName
 	line    input.Line
 	err     error // why the line is not used
@@ -113,7 +113,7 @@ type Book struct {
 
 	mu     sync.Mutex
 	isRead bool
-	info   fs.FileInfo // of the file that was read; nil if there was none
+	info   fs.FileInfo // info describes the file that was read. It is nil if there was none.
 	lines  []contactLine
 	byKey  map[crypto.PublicKey]Contact
 	err    error

@@ -192,7 +192,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 			switch {
 			case !persist(err), a.isUnauthorized(err):
 				cancel(&connError{err})
-			case err == net.ErrClosed && a.Receiver != nil: // by the client itself
+			case err == net.ErrClosed && a.Receiver != nil: // The client itself has closed the connection.
 				a.Console.Warnf("logging in again to fetch a file that was left at the relay")
 			case errors.Is(err, retry.ErrDeliberate):
 				isDeliberate.Store(true)
@@ -225,7 +225,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 				a.Receiver.Unsealed(from)
 				return
 			}
-			if errors.Is(why, client.ErrNoGroupKey) { // whose remedy is for programmers
+			if errors.Is(why, client.ErrNoGroupKey) { // This error's own remedy is meant for programmers.
 				warnOfGroupKey()
 				return
 			}
@@ -237,7 +237,7 @@ func (a *Account) trace(cancel context.CancelCauseFunc, persist func(error) bool
 					"since it could be an attempt to weaken the encryption: %v", a.Who(contact), errors.Unwrap(why))
 				return
 			}
-			if errors.Is(why, client.ErrCardRolledBack) { // as after a restore, or if the newer card is from another relay
+			if errors.Is(why, client.ErrCardRolledBack) { // This happens after a restore, or if the newer card is from another relay.
 				return
 			}
 			a.Console.Warnf("the relay returned no valid card (published encryption keys) for %s, so the remembered one is used: %v", a.Who(contact), why)

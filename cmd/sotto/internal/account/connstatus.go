@@ -27,7 +27,7 @@ type ConnStatus struct {
 	read, written int64 // bytes on all connections so far
 	Logins        int
 	Durable       bool             // the relay's inbox survives a restart
-	RelayKey      crypto.PublicKey // at the latest login
+	RelayKey      crypto.PublicKey // RelayKey is the key that the relay had at the latest login.
 	Lost          error            // why there is no connection; nil after a login
 }
 

@@ -147,7 +147,7 @@ func (r *Remote) Refusal(err error, keyRemedy string) (problem, remedy string) {
 	case closed.Code == frame.CodeNotAuthenticated:
 		problem = fmt.Sprintf("requires credentials (%q)", closed.Reason)
 		remedy = r.tokenRemedy()
-		if !errors.Is(closed, cause.ErrTokenRequired) { // which says that the relay lists no keys
+		if !errors.Is(closed, cause.ErrTokenRequired) { // ErrTokenRequired means that the relay lists no keys.
 			remedy += ", or " + keyRemedy
 		}
 		remedy += "; if you came by an invitation, the relay no longer knows you, so ask for a new link"

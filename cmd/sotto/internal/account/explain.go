@@ -148,7 +148,7 @@ func (a *Account) Explain(ctx context.Context, err error) error {
 	case errors.Is(err, context.Canceled):
 		return console.ErrInterrupted
 	case errors.As(err, &network) && a.usesProxy():
-		return fmt.Errorf("cannot reach the relay at %s: %w", a.Address, err) // which names the proxy
+		return fmt.Errorf("cannot reach the relay at %s: %w", a.Address, err) // err names the proxy.
 	case errors.As(err, &network):
 		return fmt.Errorf("cannot reach the relay at %s: %w; %s", a.Address, network.Err, a.unreachableRemedy())
 	case gone != nil:

@@ -45,7 +45,7 @@ func ShowID(ctx context.Context, o *IDOptions) error {
 		file = input.MaskSecrets(file)
 	}
 	key, encryption := id.Public(), id.X25519().Public()
-	x25519 := hex.EncodeToString(encryption[:]) // as MERK-BREP clients expect it
+	x25519 := hex.EncodeToString(encryption[:]) // MERK-BREP clients expect the key in hex.
 	if o.JSON {
 		return console.WriteJSON(o.Console.Stdout, struct {
 			Address     string `json:"address"`

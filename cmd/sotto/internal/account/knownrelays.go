@@ -27,7 +27,7 @@ func FindKnownRelays(con *console.Console, address, identity string) (string, er
 		switch key, err := handshake.Expect(nil, handshake.NewFileTrust(file), address); {
 		case key != nil:
 			return file, nil
-		case err != nil && !errors.Is(err, syscall.ENOTDIR): // as with HOME=/dev/null
+		case err != nil && !errors.Is(err, syscall.ENOTDIR): // ENOTDIR occurs with HOME=/dev/null, for example.
 			return "", fmt.Errorf("%w; or choose another file with --known-relays", WithRemedy(err))
 		}
 	}

@@ -20,7 +20,7 @@ const settingsFile = "settings"
 type Settings struct {
 	Path     string
 	Relay    string            // a URL
-	RelayKey *crypto.PublicKey // of Relay
+	RelayKey *crypto.PublicKey // RelayKey is the key of Relay.
 	CA       string            // a file, for Relay
 	Ignored  []error           // one for each line that is not a known setting
 

@@ -15,13 +15,13 @@ import (
 // UseOptions holds the arguments of sotto use.
 type UseOptions struct {
 	Console *console.Console
-	Account *Account // at the relay to remember; nil to show the current one
+	Account *Account // Account is at the relay that is to be remembered. If it is nil, the current relay is shown.
 	Forget  bool
 	EnvURL  string // the value of SOTTO_RELAY
 	JSON    bool
 	Timeout time.Duration
 
-	SaveToken    bool // that of Account
+	SaveToken    bool // SaveToken asks to save the token of Account.
 	ForgetTokens bool // those of all relays
 
 	Direct    *bool // the setting to remember; nil to keep it

@@ -29,7 +29,7 @@ const (
 // both sotto and its user edit.
 type userFile struct {
 	path       string       // empty if there is no configuration directory
-	entries    []input.Line // as read, without comments and the version
+	entries    []input.Line // entries holds the lines as they were read, without comments and the version.
 	lines      []string     // all of them, each with its line end; set changes these
 	hasVersion bool
 	isSecret   bool        // set by an edit, so that only the user can read the result
@@ -117,7 +117,7 @@ func editUserFile(ctx context.Context, con *console.Console, name string, edit f
 		return fmt.Errorf("cannot lock %s: %w", target, WithRemedy(err))
 	}
 	defer lock.Unlock()
-	mode, err := writableMode(target) // under the lock, because Windows does not open a file that is being replaced
+	mode, err := writableMode(target) // Check this under the lock, because Windows does not open a file that is being replaced.
 	if err != nil {
 		return cannotWrite(err)
 	}

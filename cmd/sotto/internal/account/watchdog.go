@@ -32,10 +32,10 @@ type Watchdog struct {
 	mu      sync.Mutex
 	client  *client.Client // nil until there is one
 	started time.Time      // when the watchdog got the client; older messages are from the state directory
-	seen    ConnStatus     // at the previous poll
-	limit   time.Duration  // for the current step
+	seen    ConnStatus     // seen is the status at the previous poll.
+	limit   time.Duration  // limit is the time limit of the current step.
 	waited  time.Duration
-	transit time.Duration // for bytes that were written and may still be in a buffer
+	transit time.Duration // transit is the time allowed for bytes that were written and may still be in a buffer.
 	retries int
 }
 

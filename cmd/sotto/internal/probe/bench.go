@@ -19,7 +19,7 @@ type BenchOptions struct {
 	RelayKey  *crypto.PublicKey // may be nil
 	Unlimited bool              // the relay has no rate limits, so senders need not pace themselves
 	Pairs     int
-	Size      int // of the content of a message, in bytes
+	Size      int // Size is the size of a message's content in bytes.
 	Duration  time.Duration
 	Count     int // messages per sender; zero for no limit
 	JSON      bool
@@ -51,13 +51,13 @@ func (b *BenchOptions) remoteRate() float64 {
 type BenchResult struct {
 	Relay     string  `json:"relay"`
 	Pairs     int     `json:"pairs"`
-	Size      int     `json:"size"`           // of content, in bytes
+	Size      int     `json:"size"`           // Size is the size of a message's content in bytes.
 	Rate      float64 `json:"rate,omitempty"` // messages per second and sender; zero if unpaced
 	Seconds   float64 `json:"seconds"`
 	Sent      uint64  `json:"sent"`
 	Received  uint64  `json:"received"`
 	PerSecond float64 `json:"messages_per_second"`
-	Megabytes float64 `json:"megabytes_per_second"` // of content, in 10^6 bytes
+	Megabytes float64 `json:"megabytes_per_second"` // Megabytes is the content received per second, in 10^6 bytes.
 	P50       float64 `json:"p50_ms"`
 	P90       float64 `json:"p90_ms"`
 	P99       float64 `json:"p99_ms"`

@@ -19,7 +19,7 @@ type DoctorOptions struct {
 	RelayKey    *crypto.PublicKey // may be nil
 	KnownRelays string            // a file; empty for the default
 	Backups     string            // a directory; empty for the default
-	Timeout     time.Duration     // for each check
+	Timeout     time.Duration     // Timeout applies to each check.
 	JSON        bool
 }
 

@@ -16,7 +16,7 @@ import (
 // A linkPage is the page that one kind of link opens.
 type linkPage struct {
 	links, path string
-	flag        string // that makes the relay serve it
+	flag        string // flag is the flag that makes the relay serve the page.
 
 	// The feature of a private relay that lets outsiders use such links, and its flag.
 	publicFeature, publicFlag string

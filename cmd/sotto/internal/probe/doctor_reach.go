@@ -151,7 +151,7 @@ func (d *doctor) checkExpiry(ctx context.Context) (status, text, advice string) 
 
 // get asks the relay for a path over HTTP.
 func (d *doctor) get(ctx context.Context, path string) (*http.Response, error) {
-	prefix := strings.TrimSuffix(strings.TrimSuffix(d.URL.Path, "/"), "/brep") // of a proxy
+	prefix := strings.TrimSuffix(strings.TrimSuffix(d.URL.Path, "/"), "/brep") // A proxy may serve the relay under this prefix.
 	return d.Get(ctx, url.URL{Path: prefix + path}, http.Header{})
 }
 

@@ -50,8 +50,8 @@ func (w *contentWriter) flush() error {
 type compressor struct {
 	encoder     *zstd.Encoder
 	buffer      []byte
-	rateLimit   func() int64 // in bytes a second, or 0. The first burst does not show it
-	sendingTime float64      // of a byte recently, in nanoseconds
+	rateLimit   func() int64 // rateLimit returns the limit in bytes a second, or 0. The first burst does not reveal that limit.
+	sendingTime float64      // sendingTime is how long sending one byte has recently taken, in nanoseconds.
 	pause, skip int          // messages to leave as they are: after the latest attempt that did not pay, and from now
 }
 

@@ -17,12 +17,12 @@ type directory struct {
 	console *console.Console
 	path    string
 	target  *archive.Target
-	asked   bool   // before the offer is accepted
+	asked   bool   // asked is set if the user is asked before the offer is accepted.
 	link    string // the fingerprint of the link that is fetched; empty for a code
 
 	offer     *offer
 	stage     *archive.Stage      // nil before prepare and after close
-	leftovers []*archive.Leftover // that will be resumed
+	leftovers []*archive.Leftover // leftovers are the earlier transfers that will be resumed.
 	busy      bool                // another one was still in use
 }
 

@@ -271,7 +271,7 @@ func listArchive(r io.Reader, size int64) (*offer, error) {
 			return nil, err
 		case err != nil:
 			return nil, fmt.Errorf("%w: %v", archive.ErrInvalid, err)
-		case h.Size < 0 || h.Size > size: // as for a sparse file
+		case h.Size < 0 || h.Size > size: // A sparse file can claim such a size.
 			return nil, fmt.Errorf("%w: its files are larger than itself", archive.ErrInvalid)
 		}
 		if name := strings.TrimSuffix(h.Name, "/"); len(o.Items) == 0 || !strings.Contains(name, "/") {

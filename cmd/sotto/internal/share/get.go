@@ -22,7 +22,7 @@ type GetOptions struct {
 	Stdout bool // write to standard output instead of Dir
 	Yes    bool
 
-	Ref           *files.Ref // of a link; nil for a code
+	Ref           *files.Ref // Ref is the file that a link refers to. It is nil for a code.
 	RelayFromLink bool       // the Account's URL is the part of that link before file/
 
 	// Input has the lines of standard input if the code was read from there, and is otherwise nil.
@@ -33,7 +33,7 @@ type GetOptions struct {
 type destination interface {
 	prepare(*offer) error // checks that it can take them
 	taken(name string) bool
-	place() string // for the question
+	place() string // place returns the text of the question to the user.
 	begin(l *link, announce func(notice) error) (archive.Sink, error)
 	commit(ready func() error) ([]archive.Saved, error) // calls ready once everything is durable
 	close(failed bool)
@@ -56,7 +56,7 @@ func Get(ctx context.Context, o *GetOptions) error {
 	defer stop()
 	r := &receiver{GetOptions: o, destination: &standardOutput{console: o.Console}}
 	if !o.Stdout {
-		target, err := archive.OpenTarget(o.Dir) // before the code is used
+		target, err := archive.OpenTarget(o.Dir) // Open the target before the code is used up.
 		if err != nil {
 			return explainWrite(o.Dir, err)
 		}

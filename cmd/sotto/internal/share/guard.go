@@ -18,10 +18,10 @@ type guard struct {
 
 	coming  []item
 	skipped bool     // an item has not come, or a file was dropped
-	left    item     // of the current one
+	left    item     // left is what is still to come of the current item.
 	data    int64    // the bytes of that which may still take room
 	latest  []string // the parts of the latest path
-	inside  bool     // that is a folder
+	inside  bool     // inside is set if the latest path is a folder.
 	sparse  bool
 }
 

@@ -31,7 +31,7 @@ const (
 )
 
 const (
-	chunkSize = 128 << 10 // of the content in one message
+	chunkSize = 128 << 10 // chunkSize limits the content in one message.
 	maxReason = 1024
 
 	// farewellTime is how long a side that was interrupted tries to tell the other.
@@ -99,7 +99,7 @@ func converse(interrupt context.Context, ch *channel.Channel, role string, timeo
 	farewell, stop := context.WithTimeout(parent, timeout)
 	defer stop()
 	if ch.Send(farewell, append([]byte{kind}, reason[:min(len(reason), maxReason)]...)) != nil || ch.Shutdown(farewell) != nil {
-		ch.Abort() // which does not wait behind the content
+		ch.Abort() // Abort does not wait behind the content.
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (o *SendOptions) embedRelay() (stop func(), err error) {
 	watched := &watchedListener{Listener: l}
 	stopWatching := o.watch(watched, address)
 	srv, dialect := newLocalServer(), brep.Dialect{Identity: id, RequireV2: true, SealedOnly: true, Keepalive: 5 * time.Second}
-	go func() { _ = srv.Serve(tcp.NewListener(watched, dialect.Framing(), nil), dialect) }() // until Close
+	go func() { _ = srv.Serve(tcp.NewListener(watched, dialect.Framing(), nil), dialect) }() // Serve runs until Close.
 	o.Account = &account.Account{
 		Remote: remote, Console: o.Console, Temporary: true, AnyRelayKey: true, Direct: o.Direct,
 		Dial: func(context.Context) (transport.Conn, error) { return srv.Dial(dialect), nil },

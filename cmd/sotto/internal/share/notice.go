@@ -26,7 +26,7 @@ func leftOut(path string, why error) notice {
 type noticeBoard struct {
 	*meet.Options
 	accepted atomic.Bool
-	room     atomic.Int64 // for notices, so that the other side cannot fill a log
+	room     atomic.Int64 // room is how many more notices may be shown, so that the other side cannot fill a log.
 	missing  atomic.Int64
 }
 

@@ -37,7 +37,7 @@ type offer struct {
 type item struct {
 	Name    []byte `json:"name"`
 	Kind    string `json:"kind"`
-	Size    int64  `json:"size"`            // of all its files; zero for a stream
+	Size    int64  `json:"size"`            // Size is the total size of the item's files. It is zero for a stream.
 	Holes   int64  `json:"holes,omitempty"` // the part of Size that takes no room
 	Entries int64  `json:"entries"`         // its files, folders and links, including itself
 }

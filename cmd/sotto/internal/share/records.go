@@ -57,7 +57,7 @@ func (o directOutput) block(_ string, _ int64, data []byte) error {
 // A recordWriter is the archive.Sink that encodes records.
 type recordWriter struct {
 	out    recordOutput
-	path   string // of the current file
+	path   string // path is the path of the current file.
 	offset int64
 }
 

@@ -21,7 +21,7 @@ const (
 type resumingOutput struct {
 	content *contentWriter
 	answer  func() ([]byte, error) // returns the body of the next msgLacks
-	waiting []batch                // for their answers
+	waiting []batch                // waiting holds the batches that wait for their answers.
 	current batch
 }
 
@@ -29,7 +29,7 @@ type resumingOutput struct {
 type batch struct {
 	pieces   []piece
 	hashes   []byte
-	lastPath string // in hashes
+	lastPath string // lastPath is the last path in hashes.
 	blocks   int
 	size     int
 }
@@ -102,7 +102,7 @@ func (o *resumingOutput) send(b batch) error {
 			block++
 		}
 	}
-	return out.flush() // or a long run of kept blocks would show no progress
+	return out.flush() // Without a flush, a long run of kept blocks would show no progress.
 }
 
 // lacking returns the msgLacks for the body of a msgHashes.

@@ -25,7 +25,7 @@ type SendOptions struct {
 	*meet.Options
 	Paths     []string // "-" is standard input
 	Exclude   *archive.Patterns
-	Name      string // for the only path; empty for its own
+	Name      string // Name renames the only path. If it is empty, the path keeps its own name.
 	Text      string
 	ReadsText bool   // Text is standard input
 	Local     bool   // embed a relay, and replace the Account with one at that relay
@@ -50,7 +50,7 @@ func Send(ctx context.Context, o *SendOptions) error {
 	if err != nil {
 		return fmt.Errorf("cannot share: %w", err)
 	}
-	if _, err := sources.scan(ctx); err != nil { // before a code is passed on
+	if _, err := sources.scan(ctx); err != nil { // Find errors before a code is passed on.
 		return err
 	}
 	sources.warn(o.Console)

@@ -21,8 +21,8 @@ import (
 type sources struct {
 	offer    offer
 	exclude  *archive.Patterns
-	paths    []string           // of each item
-	listings []*archive.Listing // of each item but a stream
+	paths    []string           // paths has the path of each item.
+	listings []*archive.Listing // listings has the listing of each item that is not a stream.
 	problems []notice           // the entries that cannot be read
 	scanned  time.Time
 }

@@ -65,7 +65,7 @@ func incompleteLink(n notice) error {
 
 func (u *uploader) run(ctx context.Context, c *client.Client) error {
 	relay, err := c.Capabilities(ctx)
-	switch { // before standard input is used up
+	switch { // Check the relay before standard input is used up.
 	case errors.As(err, new(*client.RefusedError)):
 		return files.ErrUnsupported
 	case err != nil:
@@ -132,7 +132,7 @@ func (u *uploader) describe() (_ *files.Options, atLeast int64) {
 	}
 	o.Type, o.Size = mime.TypeByExtension(path.Ext(o.Name)), first.Size
 	if f, ok := u.Console.Stdin.(*os.File); ok && u.paths[0] == "-" {
-		at, _ := f.Seek(0, io.SeekCurrent) // which works for a regular file
+		at, _ := f.Seek(0, io.SeekCurrent) // Seeking works for a regular file.
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			return o, info.Size() - at
 		}

@@ -22,7 +22,7 @@ import (
 type tcpStream struct {
 	conn    *net.TCPConn
 	writing chan struct{} // a lock, held during Write
-	failure error         // of a Write; guarded by writing
+	failure error         // failure is the error of a Write. It is guarded by writing.
 	ended   atomic.Bool   // Read has returned io.EOF
 }
 

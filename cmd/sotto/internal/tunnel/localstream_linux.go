@@ -32,7 +32,7 @@ func isOrphan(conn *net.TCPConn) bool {
 		sockDiagByFamily = 20
 		header           = syscall.NLMSG_HDRLEN
 		requestSize      = header + 56 // struct inet_diag_req_v2
-		inodeOffset      = header + 68 // in struct inet_diag_msg
+		inodeOffset      = header + 68 // This is the offset in struct inet_diag_msg.
 	)
 	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, syscall.NETLINK_INET_DIAG)
 	if err != nil {

@@ -69,7 +69,7 @@ type splicer struct {
 	local   localStream
 	timeout time.Duration
 	heard   atomic.Bool  // the peer has sent data, or closed its side
-	writes  atomic.Int64 // to local, so far
+	writes  atomic.Int64 // writes counts the writes to local so far.
 }
 
 // The bounds of the pause between checks whether a half-closed connection has been closed altogether.
