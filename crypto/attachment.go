@@ -21,7 +21,7 @@ const (
 // An Attachment is a client's signed statement that it is connected to a relay.
 type Attachment struct {
 	Relay, Client PublicKey
-	NotAfter      time.Time // to the millisecond
+	NotAfter      time.Time // NotAfter has a precision of one millisecond.
 }
 
 // Attach returns a client's signed and encoded [Attachment] to a relay.

@@ -24,7 +24,7 @@ const (
 // A Content is what one client tells another, in the clear.
 type Content struct {
 	Type ContentType
-	Name string // of a File, otherwise empty
+	Name string // Name is the name of a File. It is empty for other types.
 	Data []byte
 }
 

@@ -154,7 +154,7 @@ func LoadOrCreateIdentity(path string) (*Identity, error) {
 // which fails with fs.ErrExist where a rename would replace what is there.
 func createExclusive(path string, text []byte) (err error) {
 	dir := filepath.Dir(path)
-	tmp, err := os.CreateTemp(dir, ".identity-*") // with mode 0600
+	tmp, err := os.CreateTemp(dir, ".identity-*") // CreateTemp uses mode 0600.
 	if err != nil {
 		var of *fs.PathError
 		if errors.As(err, &of) {

@@ -29,7 +29,7 @@ type LetterKeys struct {
 
 type keptLetterKey struct {
 	get     func() *letterKey // runs the exchange once, without holding up the letters to other cards
-	created time.Time         // by the wall clock, which goes on while the machine sleeps
+	created time.Time         // created is read from the wall clock, which keeps running while the machine sleeps.
 	letters int
 	timer   *time.Timer
 }

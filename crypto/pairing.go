@@ -21,10 +21,12 @@ const (
 // A Pairing is a public key together with its relay, to be shown to others as text or a picture. It
 // contains no secrets, but an attacker who can change it in transit can substitute their own key.
 type Pairing struct {
-	Key  PublicKey // who it is
-	Host string    // of the relay: a name in lower case, an IPv4 address or an IPv6 address in [], and :port if it is not the default
-	Path string    // at the relay, which begins with a slash, or empty
-	TLS  bool      // whether the connection to the relay is encrypted
+	Key PublicKey // who it is
+	// Host is the relay's host: a name in lower case, an IPv4 address or an IPv6 address in [], followed by :port if the
+	// port is not the default.
+	Host string
+	Path string // Path is the path at the relay. It begins with a slash, or is empty.
+	TLS  bool   // whether the connection to the relay is encrypted
 
 	// Relay is the key that the relay must have, or zero if that is not specified.
 	Relay PublicKey

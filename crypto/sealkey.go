@@ -132,7 +132,7 @@ type OpenKey struct {
 	keyName
 	hpke hidden[hpke.PrivateKey]
 
-	letterKeyID KeyID             // by which letters with a letter key name it
+	letterKeyID KeyID             // letterKeyID names this key in letters that use a letter key.
 	xwing       hidden[*xwingKey] // opens those; nil if the key opens none
 }
 

@@ -40,8 +40,9 @@ type xwingKey struct {
 	mlkem  *mlkem.DecapsulationKey768
 	x25519 *ecdh.PrivateKey
 
-	mu         sync.Mutex
-	letterKeys *ttlcache.Cache[[32]byte, cipher.AEAD] // by the hash of the sender and the payload before the nonce
+	mu sync.Mutex
+	// letterKeys is keyed by the hash of the sender and the payload before the nonce.
+	letterKeys *ttlcache.Cache[[32]byte, cipher.AEAD]
 }
 
 func newXWingKey(seed []byte) (k *xwingKey, err error) {

@@ -3,9 +3,9 @@ package frame
 // An Ack acknowledges one message to the relay, and through it to its sender
 // (spec native.md, "Delivery"). A frame of TypeAck has any number of them.
 type Ack struct {
-	Sender    [32]byte // of the message
+	Sender    [32]byte // Sender is the sender of the acknowledged message.
 	ID        [16]byte
-	Signature [64]byte // by the recipient; zero when the message wanted no receipt
+	Signature [64]byte // Signature is made by the recipient. It is zero if the message wanted no receipt.
 }
 
 // AckSize is the encoded size of an Ack: sender 32 ‖ id 16 ‖ signature 64.

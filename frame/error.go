@@ -12,7 +12,7 @@ import (
 type Error struct {
 	Code     Code
 	Sentence string   // fixed, without details of the relay
-	ID       [16]byte // of the frame that caused it; zero for none
+	ID       [16]byte // ID identifies the frame that caused the error, or is zero.
 }
 
 // Flags returns the flags that the header of the frame needs: FlagErrorID when

@@ -35,17 +35,17 @@ type Capabilities struct {
 type CapabilitiesLimits struct {
 	MessageBytes      int     `json:"message_bytes"`       // one message
 	DatagramBytes     int     `json:"datagram_bytes"`      // one message in a datagram
-	MessagesPerSecond float64 `json:"messages_per_second"` // of a connection
+	MessagesPerSecond float64 `json:"messages_per_second"` // This limit is per connection.
 	MessageBurst      int     `json:"message_burst"`
-	SourceConnections int     `json:"source_connections"` // at a time from one source
+	SourceConnections int     `json:"source_connections"` // This limits the simultaneous connections from one source.
 	NameBytes         int     `json:"name_bytes"`         // addresses, rooms, games
 	TopicBytes        int     `json:"topic_bytes"`
 	TopicLevels       int     `json:"topic_levels"`
-	Subscriptions     int     `json:"subscriptions"` // of a connection
+	Subscriptions     int     `json:"subscriptions"` // This limit is per connection.
 	Rooms             int     `json:"rooms"`         // likewise
 	Matches           int     `json:"matches"`       // likewise
 	RoomMembers       int     `json:"room_members"`
-	InboxMessages     int     `json:"inbox_messages"` // of an address
+	InboxMessages     int     `json:"inbox_messages"` // This limit is per address.
 	InboxSeconds      int64   `json:"inbox_seconds"`
 
 	// Only brep reports the remaining limits (spec native.md). Rates are per connection.
@@ -53,7 +53,7 @@ type CapabilitiesLimits struct {
 	ByteBurst             int     `json:"byte_burst,omitempty"`
 	PublicationsPerSecond float64 `json:"publications_per_second,omitempty"`
 	PublicationBurst      int     `json:"publication_burst,omitempty"`
-	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"`    // from one sender in one inbox
+	InboxSenderBytes      int64   `json:"inbox_sender_bytes,omitempty"`    // This limit is per sender in one inbox.
 	InboxSenderMessages   int     `json:"inbox_sender_messages,omitempty"` // likewise; zero means 1,000
 
 	// LogSeconds is how long the entries of logs are kept, and FileSeconds the longest that a stored file is. Each

@@ -12,9 +12,9 @@ type ReceiptStatus uint8
 // Statuses of a RECEIPT (spec native.md, "Delivery"), and what follows the byte. Only
 // ReceiptAcknowledged is proof from the recipient. The others are claims of the relay.
 const (
-	ReceiptHandedOver   ReceiptStatus = 1 // to a live session; nothing follows
+	ReceiptHandedOver   ReceiptStatus = 1 // The message was handed to a live session. Nothing follows.
 	ReceiptStored       ReceiptStatus = 2 // nothing follows
-	ReceiptAcknowledged ReceiptStatus = 3 // by the recipient; its key 32 ‖ its signature 64
+	ReceiptAcknowledged ReceiptStatus = 3 // The recipient has acknowledged the message. Its key 32 ‖ its signature 64 follow.
 	ReceiptRefused      ReceiptStatus = 4 // code u16 ‖ reason UTF-8
 	ReceiptExpired      ReceiptStatus = 5 // unread; code u16 ‖ reason UTF-8
 )
@@ -22,7 +22,7 @@ const (
 // A Receipt is the payload of a RECEIPT frame: id 16 ‖ status u8 ‖ the fields of that status. Fields
 // that its status does not have are zero.
 type Receipt struct {
-	ID        [16]byte // of the message
+	ID        [16]byte // ID identifies the message that the receipt is for.
 	Status    ReceiptStatus
 	Recipient [32]byte // ReceiptAcknowledged: Ed25519 public key, not checked
 	Signature [64]byte // ReceiptAcknowledged: by Recipient over "sotto ack v1\x00" ‖ sender ‖ id, not checked

@@ -107,19 +107,19 @@ const (
 const (
 	FlagReceipt   = 1 << 0   // the sender wants a receipt
 	FlagEphemeral = 1 << 1   // never to be stored
-	FlagRetain    = 1 << 2   // to be retained, or sent because it was
-	FlagStore     = 1 << 3   // to be stored even if the recipient is online
+	FlagRetain    = 1 << 2   // The message is to be retained, or is sent because it was retained.
+	FlagStore     = 1 << 3   // The message is to be stored even if the recipient is online.
 	FlagHops      = 0xf << 4 // how many relay links the frame has crossed; at 15 it goes no further
 
-	FlagErrorID = 1 << 0 // of an ERROR frame: the payload ends with an id
-	FlagRetains = 1 << 3 // of a live MESSAGE: it has replaced or cleared the retained value of its topic
+	FlagErrorID = 1 << 0 // In an ERROR frame, this says that the payload ends with an id.
+	FlagRetains = 1 << 3 // A live MESSAGE with this flag has replaced or cleared the retained value of its topic.
 
 	// Flags of a RECEIPT (spec native.md, "Flow control").
 	FlagRecipientConnected = 1 << 0
 	FlagRecipientReading   = 1 << 1
 
-	FlagUncharged = 1 << 2 // of a RECEIPT: the publication did not count against the publication rate
-	FlagOutOfTurn = 1 << 3 // of a RECEIPT: refused only because the previous message has failed
+	FlagUncharged = 1 << 2 // The publication did not count against the publication rate.
+	FlagOutOfTurn = 1 << 3 // The message was refused only because the previous one failed.
 
 	// Flags of direct messages (spec native.md, "Secondary sessions").
 	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session

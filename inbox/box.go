@@ -8,12 +8,12 @@ import (
 // A box is the inbox of a recipient who has entries.
 type box[V any] struct {
 	to       Address
-	slots    []slot[V] // in order of Seq
+	slots    []slot[V] // slots is sorted by Seq.
 	head     int       // no slot before it has a record
 	live     int       // slots with a record
 	bytes    int64
 	expiring heap[*Record[V]]
-	place    int32 // in Index.expiring
+	place    int32 // place is the position in Index.expiring.
 }
 
 func (b *box[V]) due() time.Duration { return b.expiring[0].Expires }

@@ -29,7 +29,7 @@ type Index[V any] struct {
 	last     uint64 // the last Seq given
 	messages int
 	bytes    int64
-	realms   []realmSum // by Realm
+	realms   []realmSum // realms is indexed by Realm.
 }
 
 type realmSum struct {
@@ -48,8 +48,8 @@ type Record[V any] struct {
 
 	box     *box[V]
 	from    *sender
-	place   int32 // in box.expiring
-	inTotal int32 // in account.expiring; under the lock of the totals
+	place   int32 // place is the position in box.expiring.
+	inTotal int32 // inTotal is the position in account.expiring. The lock of the totals guards it.
 	total   bool  // was counted in a total
 }
 

@@ -10,7 +10,7 @@ import (
 type Recipient struct {
 	Address  Address
 	Messages int
-	Bytes    int64 // of data
+	Bytes    int64 // Bytes is the total size of the messages' data.
 	Oldest   time.Time
 
 	// Dead is how many of the messages are dead jobs of a pool. Package relay/admin sets it, and a store leaves it zero.
@@ -21,7 +21,7 @@ type Recipient struct {
 type Message struct {
 	Seq     uint64
 	From    Address
-	Bytes   int // of data
+	Bytes   int // Bytes is the size of the message's data.
 	Stored  time.Time
 	Expires time.Time // zero: never
 	Dead    bool      `json:",omitempty"` // see Recipient.Dead

@@ -33,7 +33,7 @@ type Hooks struct {
 // A Call describes a finished call of a wrapped store.
 type Call struct {
 	Method   string        // such as "Put"
-	Duration time.Duration // for Put until its callback, and for Entries until the end of the loop
+	Duration time.Duration // Duration lasts until the callback for Put, and until the end of the loop for Entries.
 
 	// Err may be an ordinary refusal. For a pool, a relay looks IDs up with calls of Put that fail with ErrInboxFull.
 	Err error

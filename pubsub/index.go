@@ -24,7 +24,7 @@ type slot[T any] struct {
 
 const (
 	fan       = 256  // parts of an index that has many items
-	mostItems = 6144 // in slots: moving them takes some tens of microseconds
+	mostItems = 6144 // mostItems is the most items before an index is split into parts. Moving them takes some tens of microseconds.
 	fewItems  = 384  // not worth parts
 )
 

@@ -98,7 +98,7 @@ func span(filter string) (first, end string) {
 	if first == "" {
 		return "", ""
 	}
-	end = first[:i-1] + "0" // which comes after '/'
+	end = first[:i-1] + "0" // '0' is the byte after '/'.
 	if filter[i:] == "#" {
 		first = first[:i-1] // a/# matches a as well
 	}

@@ -17,7 +17,7 @@ type Tree[S comparable] struct {
 	wild    trie
 	roster  roster[S]
 
-	scratch sync.Pool // of *scratch
+	scratch sync.Pool // scratch holds *scratch values.
 }
 
 // A filter that has subscribers.
@@ -203,7 +203,7 @@ func (t *Tree[S]) remove(i id, at int) {
 type scratch struct {
 	filters []*filter
 	found   []id
-	bits    []uint64 // of the ids that have been found
+	bits    []uint64 // bits has a bit set for each id that has been found.
 	steps   int      // see MatchSteps
 }
 

@@ -17,8 +17,8 @@ type node struct {
 	label string                // one level or more, as in the filters: "+/temp"
 	plus  *node                 // the child whose label begins with +
 	kids  *index[string, *node] // the other children, by their first levels; nil: none
-	here  *filter               // that ends with the label
-	rest  *filter               // that has a # behind it
+	here  *filter               // here is the filter that ends with the label.
+	rest  *filter               // rest is the filter that has a # after the label.
 }
 
 // is says whether the label begins with a level.

@@ -50,7 +50,7 @@ func (db *DB) join(ctx context.Context, previous cluster.NodeID) (*member, error
 	m := &member{db: db, s: s, prefix: prefix}
 	leaseConn, err := m.register(ctx)
 	if err != nil {
-		s.close(err) // if the node's row exists, its lock is now free and others remove it
+		s.close(err) // If the node's row exists, its lock is now free and other nodes remove the row.
 		return nil, err
 	}
 	m.start(leaseConn)

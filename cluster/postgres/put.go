@@ -266,7 +266,7 @@ func scanOutcomes(rows pgx.Rows, puts []*put) (growth int64, err error) {
 // queueSessionRows adds a statement that reads the Sessions sets for the puts that want them.
 func queueSessionRows(b *pgx.Batch, puts []*put) {
 	var keys [][]byte
-	var groups [][]*put // by key
+	var groups [][]*put // groups holds the puts for each key.
 	for _, p := range puts {
 		if !p.wantsRows {
 			continue

@@ -143,7 +143,7 @@ func (db *DB) upgradeSchema(ctx context.Context, conn *pgx.Conn) error {
 	}
 	if !upgraded && !db.o.Existing {
 		lock := fmt.Sprintf("SELECT pg_advisory_xact_lock(%d);", db.lockID("schema", nil))
-		_, err = conn.Exec(ctx, lock+addFirstSeq+functionsSQL) // in one transaction
+		_, err = conn.Exec(ctx, lock+addFirstSeq+functionsSQL) // These statements run in one transaction.
 		upgraded = err == nil
 	}
 	db.upgraded.Store(upgraded)

@@ -25,7 +25,7 @@ func (db *DB) Recipients(ctx context.Context) ([]inbox.Recipient, error) {
 	slices.SortFunc(addresses, inbox.Address.Compare)
 	var list []inbox.Recipient
 	for _, to := range addresses {
-		db.catalog.mu.Lock() // for one inbox at a time, because a relay may be using the store
+		db.catalog.mu.Lock() // Lock for one inbox at a time, because a relay may be using the store.
 		r := db.catalog.index.Summarize(to, func(k kept) time.Time { return k.stored.time() })
 		if id, ok := logOf(to); ok {
 			if l := db.catalog.logs.byID[id]; l != nil {
@@ -97,8 +97,8 @@ func (db *DB) Remove(ctx context.Context, to inbox.Address) (removed int, err er
 // A Check is the result of [DB.Check]. Its counts cover the intact data.
 type Check struct {
 	Messages int
-	Bytes    int64    // of their data
-	Values   int      // of the state
+	Bytes    int64    // Bytes is the total size of the messages' data.
+	Values   int      // Values is the number of values in the state.
 	Damaged  []string // one sentence per damaged message or part of the state
 }
 

@@ -19,7 +19,7 @@ const (
 // since, so setting the wall clock while the process runs neither loses entries
 // nor brings any back (spec inbox.md, Time). Durations count from Open.
 type clock struct {
-	opened time.Time // as read, with its monotonic reading
+	opened time.Time // opened is the time that was read at Open, with its monotonic reading.
 	base   time.Time // what is taken for it, without
 	leapt  bool      // base is long after the recorded time
 	log    *slog.Logger
@@ -29,7 +29,7 @@ type clock struct {
 	reportSetBack sync.Once
 
 	mu   sync.Mutex
-	lead time.Duration // of the wall clock over this one, at the last call of checkWall
+	lead time.Duration // lead is how far the wall clock was ahead of this one at the last call of checkWall.
 }
 
 // start takes the last recorded time for a wall clock that is behind it. recorded is zero for a new store.

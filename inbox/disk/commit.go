@@ -26,7 +26,7 @@ type group struct {
 	ops    []op
 	number uint64          // zero unless it has changed anything
 	last   uint64          // the last Seq put, or zero
-	values map[string]bool // for each key of the state that it changes, whether that now has a value
+	values map[string]bool // values says, for each key of the state that the group changes, whether the key now has a value.
 
 	postponed bool          // the disk has no room for the changes
 	written   chan struct{} // closed when the batch is durable or has failed; nil if it is not being written
@@ -57,7 +57,7 @@ type committer struct {
 	clock   *clock
 
 	queue     queue
-	groups    chan *group    // from commit to acknowledge
+	groups    chan *group    // groups carries groups from commit to acknowledge.
 	turn      chan struct{}  // holds a token while no group is being written
 	writing   sync.WaitGroup // goroutines that write a group, or wait for that
 	stopped   chan struct{}  // closed when acknowledge has returned
@@ -67,12 +67,12 @@ type committer struct {
 	// Owned by commit, and so available to op.apply. See meta.go.
 	lastGroup uint64        // the number of the last group
 	values    int           // the number of values in the state
-	ceiling   uint64        // as recorded; no greater Seq has been assigned
+	ceiling   uint64        // ceiling is the recorded upper bound. No greater Seq has been assigned.
 	recorded  time.Duration // when the time was last recorded
 	postponed *pebble.Batch // changes that wait for room on the disk; nil if there are none
 
 	// Owned by acknowledge, and so available to op.finish.
-	taken map[uint64]bool // by Seq; see takeBack
+	taken map[uint64]bool // taken holds the Seq of each entry that was taken back; see takeBack.
 
 	lastFailed bool // the previous group has failed; owned by the holder of the turn
 }
@@ -379,7 +379,7 @@ func (u *undo) finish(error) {
 	for _, seqs := range u.gone {
 		for _, seq := range seqs {
 			delete(c.taken, seq)
-			delete(c.catalog.logs.leases, seq) // of an entry that was gone before it was taken back
+			delete(c.catalog.logs.leases, seq) // An entry that was gone before it was taken back may have left a lease.
 		}
 	}
 }

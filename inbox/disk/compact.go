@@ -26,7 +26,7 @@ func limitCompactions(o *pebble.Options, reserve int64) {
 		o.TargetFileSizes[i] = table
 	}
 	o.LBaseMaxBytes = 16 * table
-	o.L0CompactionFileThreshold = 16        // of two tables' size at most, for which room is left; see available
+	o.L0CompactionFileThreshold = 16        // Each file has at most twice the table size, and room is left for them; see available.
 	o.L0StopWritesThreshold = math.MaxInt32 // see throttle
 	o.Experimental.SpanPolicyFunc = tablePerSpace
 }
@@ -42,7 +42,7 @@ func tablePerSpace(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 }
 
 const (
-	maxSublevels  = 12 // of level 0, as in Pebble's default
+	maxSublevels  = 12 // maxSublevels limits the sublevels of level 0, as Pebble does by default.
 	throttlePause = 10 * time.Millisecond
 )
 
@@ -89,7 +89,7 @@ func (s *spaceManager) withTables(ctx context.Context, f func(context.Context) e
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.engine.ctx, cancel)()
-	if err := s.engine.flush(ctx); err != nil { // or the tables would not tell what was deleted
+	if err := s.engine.flush(ctx); err != nil { // Without a flush, the tables would not show what was deleted.
 		return err
 	}
 	return f(ctx)
@@ -160,7 +160,8 @@ func (s *spaceManager) cuts() ([][]byte, error) {
 func (s *spaceManager) anyDeleted(from, to []byte) (bool, error) {
 	levels, err := s.engine.pebble.SSTables(pebble.WithKeyRangeFilter(from, to))
 	return slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
-		return t.TableStats.NumDeletions > 0 || t.TableStats.NumEntries == 0 // which is not known yet
+		// Zero entries means that the statistics are not known yet.
+		return t.TableStats.NumDeletions > 0 || t.TableStats.NumEntries == 0
 	}), err
 }
 

@@ -59,7 +59,7 @@ type Options struct {
 	// FS is the file system, for tests. Nil means that of the operating system.
 	FS vfs.FS
 
-	tune func(*pebble.Options) // for tests
+	tune func(*pebble.Options) // tune lets tests change Pebble's options.
 }
 
 func (o *Options) withDefaults() Options {
@@ -103,10 +103,10 @@ type DB struct {
 
 	files func() *fileStore // creates it on the first call
 
-	version   atomic.Int32  // as in the marker
+	version   atomic.Int32  // version is the version that the marker records.
 	migration sync.Once     // runs migrate
 	scrubbed  time.Duration // when scrubIfDue last started a scrub; owned by the committer
-	puts      sync.Pool     // of *put
+	puts      sync.Pool     // puts holds *put values.
 	stopped   chan struct{} // closed when shut has finished
 }
 

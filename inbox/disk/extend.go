@@ -33,7 +33,7 @@ func (s store) Extend(ctx context.Context, letters, logs bool, before time.Time)
 			return true
 		case rec.Expires >= deadline:
 			return false
-		case rec.To().Realm == logRealm: // of version 1
+		case rec.To().Realm == logRealm: // This is a log entry in the format of version 1.
 			return logs
 		default:
 			return letters && expiry.IsBriefLetter(rec.To(), v.stored.time(), v.expires.time())

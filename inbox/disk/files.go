@@ -22,7 +22,7 @@ func (db *DB) Files() blob.Store { return db.files() }
 
 type fileStore struct {
 	blob.Store
-	dir     string // of the DB
+	dir     string // dir is the directory of the DB.
 	o       *Options
 	writing atomic.Int64 // the bytes of running Puts, which the free space may not reflect yet
 

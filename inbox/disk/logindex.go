@@ -16,7 +16,7 @@ type logIndex struct {
 	expiring indexheap.Heap[*logInfo]
 	messages int
 	bytes    int64
-	leases   map[uint64]time.Duration // by Seq: until when an entry is hidden
+	leases   map[uint64]time.Duration // leases maps a Seq to the time until which its entry is hidden.
 	moves    int                      // how often the migration has moved entries here
 
 	// Owned by the committer.
@@ -29,11 +29,11 @@ type logIndex struct {
 type logInfo struct {
 	id logID
 	logHead
-	place int // in logIndex.expiring
+	place int // place is the position in logIndex.expiring.
 
 	// The changes that Pebble may not have yet.
-	added    []logEntry // in order, after all other entries
-	replaced []logEntry // in order; those in added are replaced there
+	added    []logEntry // added is in order, and comes after all other entries.
+	replaced []logEntry // replaced is in order. An entry that is in added is replaced there instead.
 	removed  []uint64   // sorted; those before first are left out
 }
 

@@ -29,7 +29,7 @@ func (p *put) applyToLog(g *group, id logID) error {
 		more = len(expired) == purgeBatch && !p.fits(ed.messages, ed.bytes)
 	}
 	if p.findRepeat(ed, now); p.res.Repeat || ed.err != nil {
-		if p.isRewrite { // if it had to wait for room, it becomes visible now
+		if p.isRewrite { // If the rewrite had to wait for room, it becomes visible now.
 			g.last = db.catalog.index.Last()
 		}
 		return ed.err

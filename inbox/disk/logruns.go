@@ -28,7 +28,7 @@ var runSeed = maphash.MakeSeed()
 // A runCache knows for recent runs a number that none of their stored IDs exceeds. An entry with a greater number is
 // no repeat, so most puts need not read the disk. The committer owns it. The zero value is empty.
 type runCache struct {
-	buckets [][4]cachedRun // by hash; in each, the latest first
+	buckets [][4]cachedRun // buckets is indexed by hash. In each bucket, the latest run comes first.
 }
 
 type cachedRun struct {

@@ -44,7 +44,7 @@ const (
 const (
 	stateNew    = "new"     // what is in db may be thrown away
 	stateReady  = "ready"   // nothing may
-	stateRescue = "rescue " // and a name: as new, and what is there is to be brought over
+	stateRescue = "rescue " // A name follows. This is like stateNew, but the data under that name is to be brought over.
 	stateBackup = "backup"  // db is an incomplete copy of another store
 )
 

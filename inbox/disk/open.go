@@ -33,7 +33,7 @@ func Open(dir string, o *Options) (*DB, error) {
 	if err := makeDir(fsys, dir); err != nil {
 		return nil, unwritable(dir, err)
 	}
-	if fsys == vfs.Default { // or one directory could be locked under two names
+	if fsys == vfs.Default { // Resolve the path, so that one directory cannot be locked under two names.
 		abs, err := filepath.Abs(dir)
 		if err == nil {
 			abs, err = filepath.EvalSymlinks(abs)

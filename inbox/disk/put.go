@@ -17,7 +17,7 @@ type put struct {
 	db      *DB
 	done    func(inbox.Result)
 	e       inbox.Entry // without Data
-	size    int         // of it
+	size    int         // size is the length of the entry's Data.
 	quota   inbox.Quota
 	expires time.Duration
 	header  header

@@ -9,9 +9,9 @@ const queueBytes = 64 << 20
 type queue struct {
 	mu     sync.Mutex
 	ops    []op
-	bytes  int // of the data of puts, until their groups are written
+	bytes  int // bytes is the size of the data of the puts whose groups are not written yet.
 	ended  bool
-	signal chan struct{} // with a capacity of one
+	signal chan struct{} // signal has a capacity of one.
 
 	// Used only by next.
 	taken []op // moved here from ops

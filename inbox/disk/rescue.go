@@ -39,7 +39,8 @@ func (db *DB) setAside(why *openError) (marker, error) {
 		}
 	}
 	m := newMarker(stateRescue + dbName + suffix)
-	m.version = versionLogs // until it is known that there are none; an earlier program would leave them behind
+	// Assume that there are logs until it is known that there are none. An earlier program would leave them behind.
+	m.version = versionLogs
 	return m, m.write(fsys, db.engine.dir)
 }
 

@@ -18,10 +18,10 @@ import (
 // the number of stored messages and maxPostponed bound, and written as soon as there is room.
 
 const (
-	stuckFor     = time.Second // until a write that waits for room is reported as refused
+	stuckFor     = time.Second // stuckFor is how long a write waits for room before it is reported as refused.
 	reopenEvery  = time.Second // between looks at the free space of a read-only store
 	maxPostponed = 8 << 20     // bytes of postponed changes beyond which logs are left as they are
-	reopenRoom   = 1 << 20     // with less, opening for writing is not even tried
+	reopenRoom   = 1 << 20     // reopenRoom is the free space below which opening for writing is not even tried.
 )
 
 var errDiskFull = fmt.Errorf("%w: there is no space left on the disk; free some", inbox.ErrStorageFull)
@@ -105,7 +105,7 @@ func (a *attempt) end() error {
 func (e *engine) openExisting(path string) error {
 	e.attempt.begin()
 	err := e.openPebble(path, true, false)
-	e.fs.patient.Store(true) // for the compactions that have begun
+	e.fs.patient.Store(true) // Let the compactions that have begun wait for room.
 	cause := e.attempt.end()
 	if cause == nil {
 		if err == nil {

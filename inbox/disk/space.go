@@ -32,9 +32,9 @@ type spaceManager struct {
 	// Owned by the committer's goroutine.
 	free      uint64        // the last result of available
 	spent     int64         // bytes written since then, including the log
-	measureAt time.Duration // when free is out of date
+	measureAt time.Duration // measureAt is the time at which free becomes out of date.
 	overdraft int64         // see mayOverdraw
-	warned    bool          // of a shortage whose end has not been logged
+	warned    bool          // warned is set if a shortage has been logged, but not its end.
 	warnAt    time.Duration // the earliest time for the next warning
 }
 

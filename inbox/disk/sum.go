@@ -8,7 +8,7 @@ import "encoding/binary"
 // name, nor the end of a log that was cut off where the damage looks like an end.
 type sum struct {
 	messages, bytes uint64
-	values          uint64 // of the state
+	values          uint64 // values is the number of values in the state.
 	group           uint64 // counted over all lives of the store
 	acked           uint64 // the last group that was durable before
 }

@@ -27,7 +27,7 @@ type wreck struct {
 // A revision is one of the values that a key has had, or its deletion.
 type revision struct {
 	number  pebble.SeqNum // Pebble's
-	file    int           // in wreck.files
+	file    int           // file is an index into wreck.files.
 	deletes bool
 }
 
@@ -55,7 +55,7 @@ func isLog(name string) bool { return strings.HasSuffix(name, ".log") }
 // read calls use for each revision that can be read. An error of use ends it.
 func (w *wreck) read(use func(r revision, key, value []byte) error) error {
 	for i, name := range w.files {
-		var failed error // of use, so none of the file
+		var failed error // failed is an error from use, which says nothing about the file.
 		each := func(r revision, key, value []byte) error {
 			r.file = i
 			failed = use(r, key, value)
@@ -183,7 +183,7 @@ func (w *wreck) log(name string, f vfs.File, use func(r revision, key, value []b
 		n, err := readLog(io.NewSectionReader(f, begin, info.Size()-begin), number, use)
 		begin = (begin + n + logBlock) / logBlock * logBlock
 		switch {
-		case errors.Is(err, io.EOF): // or what looks like it, since a number was damaged
+		case errors.Is(err, io.EOF): // This is the end of the log, or a damaged number makes it look like the end.
 		case !isInvalid(err) && !isDamage(err):
 			return err
 		case begin < info.Size():

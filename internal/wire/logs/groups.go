@@ -19,7 +19,7 @@ const maxNextSize = 256
 // A GroupRow is a hosted group whose roster names the session's key.
 type GroupRow struct {
 	Owner      [32]byte
-	ID, Roster [16]byte // of the group, and of its current roster
+	ID, Roster [16]byte // These identify the group and its current roster.
 	Used       bool     // the key owns the group or has used it; otherwise the row is an invitation, unless Left is set
 	Left       bool     // the key has left or refused the group
 	Rank       int      // an invitation's place, from 1, when sources and owners take turns; zero if unknown

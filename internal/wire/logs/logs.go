@@ -122,8 +122,8 @@ const (
 	Check                  // only whether the log may be read, and whether it is empty
 	Part                   // the roster, with only the reader's part of the key block
 	Watch                  // like Follow, for a document, with replies that have the flag SnapshotChanged
-	Before                 // for a feed, the last entries below the anchor's seq, in one reply
-	Find                   // for a feed, the entry with the anchor's ID from Read.Sender
+	Before                 // Before asks for a feed's last entries below the anchor's seq, in one reply.
+	Find                   // Find asks for the entry of a feed that has the anchor's ID and is from Read.Sender.
 	Invitation             // like Part, but without the earlier log keys, and without counting as use of the group
 )
 
@@ -132,7 +132,7 @@ type Read struct {
 	Log    ID
 	Mode   Mode
 	After  Anchor
-	Credit uint32   // in bytes; for Before, in entries
+	Credit uint32   // Credit counts bytes, or entries in the mode Before.
 	Sender [32]byte // only for Find
 }
 

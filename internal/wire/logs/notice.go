@@ -27,7 +27,7 @@ const NoticeEvent = "roster_changed"
 type Notice struct {
 	Group  Group
 	Roster [16]byte // the id of the new roster
-	Epoch  uint32   // of the new roster
+	Epoch  uint32   // Epoch is the epoch of the new roster.
 }
 
 // Encode returns the body of the event.

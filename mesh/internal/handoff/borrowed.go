@@ -24,7 +24,7 @@ const settleDelay = 20 * time.Millisecond
 // sender has been told of its end, or after it was deleted on purpose.
 type Borrowed struct {
 	cfg   *Config
-	loans map[crypto.PublicKey][]*loan // by recipient
+	loans map[crypto.PublicKey][]*loan // loans is keyed by recipient.
 	due   map[crypto.PublicKey]bool    // the inboxes that are about to be searched
 }
 

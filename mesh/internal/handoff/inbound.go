@@ -276,7 +276,7 @@ func (in *Inbound) entrySettled(number uint64, key deliveryKey, o relay.Outcome)
 		if !o.Screened {
 			return // the holder keeps it, and may try again
 		}
-		in.answer(key, denied) // or the holder would offer it again, ahead of other senders' mail
+		in.answer(key, denied) // Otherwise the holder would offer it again, ahead of other senders' mail.
 	}
 	if o.Status == relay.Stored && in.link.MoreDurable {
 		in.borrowed.add(&loan{key: key, link: in.link, number: number, since: now})

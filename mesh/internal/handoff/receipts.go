@@ -38,7 +38,7 @@ type ReceiptRoutes struct {
 	arrivals *arrivals
 	find     findFunc
 
-	routes   *ttlcache.Cache[deliveryKey, *receiptRoute]      // under both IDs of a message
+	routes   *ttlcache.Cache[deliveryKey, *receiptRoute]      // routes has each message under both of its IDs.
 	unsent   *ttlcache.Cache[crypto.PublicKey, [][]byte]      // RECEIPT payloads, by relay
 	inDoubt  *ttlcache.Cache[crypto.PublicKey, []sentReceipt] // the latest read receipts, by relay
 	unrouted *rate.Limiter

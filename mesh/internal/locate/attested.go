@@ -22,9 +22,10 @@ const (
 // group is evicted, so a relay that invents clients displaces only its own.
 type Attested struct {
 	capacity int
-	shownBy  map[crypto.PublicKey]crypto.PublicKey                            // by client
-	groups   map[crypto.PublicKey]*ttlcache.Cache[crypto.PublicKey, struct{}] // by relay
-	unsaved  map[crypto.PublicKey]struct{}
+	// shownBy maps each client to the relay that showed its attachment.
+	shownBy map[crypto.PublicKey]crypto.PublicKey
+	groups  map[crypto.PublicKey]*ttlcache.Cache[crypto.PublicKey, struct{}] // groups holds the clients of each relay.
+	unsaved map[crypto.PublicKey]struct{}
 }
 
 // NewAttested returns an empty set.

@@ -32,8 +32,8 @@ type Registry struct {
 }
 
 type registration struct {
-	attachments map[crypto.PublicKey]*Attachment // by relay
-	holders     map[crypto.PublicKey]time.Time   // when the record expires
+	attachments map[crypto.PublicKey]*Attachment // attachments is keyed by relay.
+	holders     map[crypto.PublicKey]time.Time   // holders maps each holder to the time when its record expires.
 }
 
 func newRegistry(self crypto.PublicKey) *Registry {
