@@ -113,7 +113,7 @@ type receiptHandler struct {
 	out    *outbox.Outbox
 	subs   *subscription.Set
 	keys   *crypto.LetterKeys
-	warned bool // about a forged receipt; only once, or a relay could fill the log
+	warned bool // warned is set once a forged receipt has been logged. Logging each one would let a relay fill the log.
 }
 
 func (h *receiptHandler) handle(r *frame.Receipt, flags uint8) {

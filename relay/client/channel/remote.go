@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	quietTime     = 5 * time.Second // without a record from a remote, after which it gets a PING
+	quietTime     = 5 * time.Second // A remote gets a PING after this long without a record from it.
 	overdueTime   = 3 * time.Second // overdueTime is the wait after that PING, and between the queries that follow.
-	replacedTime  = time.Second     // between queries, once one has shown that the remote is gone
+	replacedTime  = time.Second     // replacedTime is the time between queries, once one has shown that the remote is gone.
 	queryInterval = 200 * time.Millisecond
 )
 

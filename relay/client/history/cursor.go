@@ -96,7 +96,7 @@ func decodeCursor(b []byte) (Cursor, error) {
 	const fixedSize = cursorHeadSize + 1 + timeSize + 2
 	end := len(b) - crc32.Size
 	if end < fixedSize || b[0] != 2 {
-		return decodeCursorV1(b) // no cursor of version 2 has the length of one of those
+		return decodeCursorV1(b) // No cursor of version 2 has the length of a cursor of version 1.
 	}
 	recentEnd := fixedSize + positionSize*int(binary.BigEndian.Uint16(b[fixedSize-2:]))
 	if crc32.ChecksumIEEE(b[:end]) != binary.BigEndian.Uint32(b[end:]) || b[cursorHeadSize] > 1 ||

@@ -131,7 +131,7 @@ func (l *Log) lookBack(ctx context.Context, upTo uint64) (found map[counter]bool
 type selection struct {
 	records   []*record // the latest first
 	more      bool
-	live      map[entryID]*record // those with items
+	live      map[entryID]*record // live holds the records that keep their items.
 	deleted   *sync.Map
 	preceding map[counter]bool // see sequencer
 }

@@ -11,7 +11,7 @@ type reread struct {
 	seq     uint64     // seq is the seq of the lost anchor.
 	leading bool       // this is a feed, and no entry has been new yet
 	hasOld  bool       // an entry has been dropped
-	read    []position // those of a partial cursor, the latest first, unless they are dated in the future
+	read    []position // read holds the positions of a partial cursor, the latest first, except those dated in the future.
 	future  uint64     // later times come from a wrong clock
 }
 

@@ -75,7 +75,7 @@ type opener struct {
 	log   logs.ID
 	view  *extension.View
 	epoch uint32
-	aeads []cipher.AEAD // those of epoch
+	aeads []cipher.AEAD // aeads holds the ciphers for epoch.
 }
 
 // open returns the body of an APPEND or SNAPSHOT frame and what follows it, and its header if that is well formed.

@@ -163,7 +163,7 @@ type search struct {
 	found   int
 	copies  int    // copies counts the copies of all targets.
 	oldest  uint64 // the time of the oldest one found
-	older   int    // how many records in a row were older than that
+	older   int    // older counts the consecutive records that were older than oldest.
 	trimmed bool   // the log is empty, or has lost its first entries
 	again   bool   // a target was deleted before, so its author may have hidden a copy beyond the margin
 }

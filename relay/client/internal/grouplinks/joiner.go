@@ -28,7 +28,7 @@ type Joiner struct {
 	stored *store.Invitations
 
 	turn    groupdriver.Lock              // held while a request is changed
-	changed atomic.Pointer[chan struct{}] // closed and replaced after that
+	changed atomic.Pointer[chan struct{}] // changed is closed and replaced after a request has changed.
 	hasAny  atomic.Bool                   // there may be a request
 
 	wasApplicant atomic.Bool // see isApplicant

@@ -47,7 +47,7 @@ type Journal struct {
 // A sharedRecord holds several entries, and is deleted with the last of them. It is guarded by Journal.mu.
 type sharedRecord struct {
 	key     string
-	entries []*Entry // those that are not erased
+	entries []*Entry // entries holds the entries that are not erased.
 	written int      // how many the Store has, or will have after a rewrite that is due
 }
 

@@ -30,7 +30,7 @@ func (a *arrival) verify(sentAs frame.Type) error {
 // A lookahead tracks the goroutines that verify a Feed's backlog. It is guarded by Feed.mu.
 type lookahead struct {
 	running  int
-	assigned int // how many at the front of the queue have been given to them
+	assigned int // assigned is how many arrivals at the front of the queue have been given to the goroutines.
 }
 
 // verifyAhead lets the other processors verify what the consumer will take next. Only the consumer
