@@ -60,7 +60,7 @@ func (p *Port) closeWithin(ctx context.Context, err error) {
 	p.cancel()
 	p.calls.close(p.closeSession)
 
-	p.queue.Flush() // this may be the goroutine that had promised to
+	p.queue.Flush() // This may be the goroutine that had promised to flush the queue.
 	p.queue.WaitWritten(ctx)
 
 	s.counters.ended.add(r.Code)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	limitQuietTime  = time.Minute // without hits, after which a limit is no longer reached
+	limitQuietTime  = time.Minute // limitQuietTime is the time without hits after which a limit counts as no longer reached.
 	maxLoggedLimits = 256         // maxLoggedLimits is how many limits are tracked at a time. Other dialects choose their own names.
 )
 

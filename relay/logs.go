@@ -16,7 +16,7 @@ import (
 // LogPermissions says what a peer may do with the logs of its groups. Members can always fetch the roster.
 type LogPermissions struct {
 	Read  bool
-	Write bool // append, make snapshots, erase, and change rosters
+	Write bool // Write allows the peer to append, make snapshots, erase, and change rosters.
 }
 
 // LogStats holds a server's counters for logs. Their entries do not count as messages.

@@ -25,7 +25,7 @@ type Guest struct {
 
 	Promoted bool // it is a full user, and can invite
 	Ended    bool // it is not admitted, because its sponsor is not
-	Banned   bool // its own key is
+	Banned   bool // Banned is set if the guest's own key is banned.
 }
 
 var (

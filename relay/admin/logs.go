@@ -24,7 +24,7 @@ type Log struct {
 	ID      string
 	Kind    string             // feed, document or roster
 	Owner   crypto.PublicKey   `json:",omitzero"`  // Owner is the group's owner, or zero if the roster is gone.
-	Members []crypto.PublicKey `json:",omitempty"` // only of a roster; without the owner
+	Members []crypto.PublicKey `json:",omitempty"` // Members is set only for a roster, and leaves out the owner.
 	Entries int                // including a snapshot, and expired ones that have not been purged
 	Bytes   int64
 	Oldest  time.Time

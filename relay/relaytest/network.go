@@ -163,7 +163,7 @@ func (n *Network) Play(ctx context.Context, script []Step) {
 func (n *Network) Random(steps int, longest time.Duration) []Step {
 	r := rand.New(rand.NewPCG(n.seed, 0))
 	faults := func() (f Faults) {
-		switch r.IntN(6) { // one of them: none
+		switch r.IntN(6) { // One of the six outcomes is no fault at all.
 		case 0:
 			f.Delay = time.Duration(r.Int64N(int64(longest)/4 + 1))
 			f.Jitter = longest / 8

@@ -61,7 +61,7 @@ type proof struct {
 type detail struct {
 	reason string // see outcome, also for proof and code
 	proof  *proof
-	asks   *session // where the message came again before there was an outcome
+	asks   *session // asks is the session on which the message came again before it had an outcome.
 	told   uint32   // the number of the session that knows that it was refused at the door
 	owner  uint32   // the number of the secondary session that sent it last; zero for a primary one
 	code   relay.Code

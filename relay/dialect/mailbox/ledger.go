@@ -30,7 +30,7 @@ type ledger struct {
 	bucket string
 	log    *slog.Logger
 	most   int // ids
-	each   int // those of one owner
+	each   int // each limits the ids of one owner.
 
 	loader *mirror.Loader // loader loads the ledger by calling read.
 

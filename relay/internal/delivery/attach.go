@@ -62,7 +62,7 @@ type Claim struct {
 	// no jobs until StartWorking is called.
 	Granted, Consumes, Works bool
 
-	counted bool // against the limit on takeovers
+	counted bool // counted is set if the claim has been counted against the limit on takeovers.
 }
 
 // standing is what a session's claim is worth against later ones.

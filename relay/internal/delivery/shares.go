@@ -33,7 +33,7 @@ func (r *Router) QuotaFor(m *msg.Message, q inbox.Quota) inbox.Quota {
 	}
 	reserved, isContact := contacts.Reserves(m.To, m.From)
 	if isContact {
-		q.Messages, q.Bytes = max(q.Messages, 2*q.Messages), max(q.Bytes, 2*q.Bytes) // unless that overflows
+		q.Messages, q.Bytes = max(q.Messages, 2*q.Messages), max(q.Bytes, 2*q.Bytes) // Double the quota, unless that overflows.
 	} else if reserved {
 		q.DropOldest = false
 	}

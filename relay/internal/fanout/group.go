@@ -11,7 +11,7 @@ type group struct {
 	mu         sync.RWMutex
 	name       msg.Address
 	members    []*Member
-	index      map[*Member]int // into members
+	index      map[*Member]int // index holds each member's position in members.
 	mergedInto *group          // where the members are now, if they have moved
 	roster     *roster         // nil unless a member watches
 	elsewhere  Summary         // the members on other servers

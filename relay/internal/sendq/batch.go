@@ -76,7 +76,7 @@ type batch struct {
 	// While the batch is pending.
 	removed, removedBytes int // These count the slots and bytes that compact can reclaim.
 	firstPublication      int // no earlier slot is a publication
-	firstWildcard         int // nor one that matched by a wildcard
+	firstWildcard         int // No slot before firstWildcard is a publication that matched by a wildcard.
 
 	// Once writing has begun.
 	writtenAt    time.Time

@@ -19,7 +19,7 @@ type window struct {
 	batches  []*batch // completely written batches with unacknowledged slots, oldest first
 	messages int      // unacknowledged slots, there and in the batch being written
 	bytes    int
-	live     int // those of messages that were not read from the inbox
+	live     int // live counts the unacknowledged slots whose messages were not read from the inbox.
 	freeAcks int // see UseAckCredit
 }
 

@@ -14,7 +14,7 @@ type read struct {
 	session        *Session
 	id             [16]byte
 	tail           *tail
-	previous, next *read // among the reads of the tail; guarded by tail.mu
+	previous, next *read // These link the reads of the tail. They are guarded by tail.mu.
 	charge         readCharge
 	state          turnState // guarded by Session.mu
 	mode           logs.Mode
