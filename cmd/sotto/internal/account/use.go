@@ -22,7 +22,7 @@ type UseOptions struct {
 	Timeout time.Duration
 
 	SaveToken    bool // SaveToken asks to save the token of Account.
-	ForgetTokens bool // those of all relays
+	ForgetTokens bool // ForgetTokens asks to forget the tokens of all relays.
 
 	Direct    *bool // the setting to remember; nil to keep it
 	EnvDirect *bool // the value of SOTTO_DIRECT; nil if there is none

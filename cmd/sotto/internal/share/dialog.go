@@ -89,7 +89,8 @@ func (r *receiver) showOffer(o *offer) error {
 		switch {
 		case r.destination.taken(string(it.Name)):
 			fmt.Fprintf(&b, "    %v; that name exists, so it gets a numbered one\n", it)
-		case i < maxListed || it.Name[0] == '.' || files.PortableName(string(it.Name))[0] == '.': // it may be saved under that
+		// The item may be saved under its portable name.
+		case i < maxListed || it.Name[0] == '.' || files.PortableName(string(it.Name))[0] == '.':
 			fmt.Fprintf(&b, "    %v\n", it)
 		default:
 			unlisted++
