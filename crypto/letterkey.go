@@ -102,7 +102,7 @@ func (k *xwingKey) openWithLetterKey(
 	if err != nil {
 		return nil, token, err
 	}
-	if !known { // only now, since a wrong key decapsulates too
+	if !known { // Remember the key only after it has opened the letter, since a wrong key decapsulates too.
 		k.remember(name, aead)
 	}
 	end := len(plaintext) - len(token)

@@ -16,7 +16,7 @@ import (
 // goroutine at a time.
 type Object struct {
 	members []member
-	scratch []byte // what had escapes, without them
+	scratch []byte // scratch holds the unescaped form of the strings that had escapes.
 	simple  bool   // the message is one for which isSimple holds
 }
 

@@ -122,7 +122,7 @@ const (
 	FlagOutOfTurn = 1 << 3 // The message was refused only because the previous one failed.
 
 	// Flags of direct messages (spec native.md, "Secondary sessions").
-	FlagSecondary = 1 << 2                        // unless ephemeral: sent by a secondary session
+	FlagSecondary = 1 << 2                        // Without FlagEphemeral, this means that a secondary session sent the message.
 	FlagsReply    = FlagSecondary | FlagEphemeral // both together: for secondary sessions only
 
 	// Flags of a client's answer in handshake v2 (spec native.md, "Login options").

@@ -43,7 +43,7 @@ type Record[V any] struct {
 	ID      ID
 	Size    int // len(Entry.Data)
 	Expires time.Duration
-	Leased  time.Duration // not visible until then
+	Leased  time.Duration // Leased is the time until which the entry is hidden.
 	Value   V
 
 	box     *box[V]

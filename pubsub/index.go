@@ -25,7 +25,7 @@ type slot[T any] struct {
 const (
 	fan       = 256  // parts of an index that has many items
 	mostItems = 6144 // mostItems is the most items before an index is split into parts. Moving them takes some tens of microseconds.
-	fewItems  = 384  // not worth parts
+	fewItems  = 384  // fewItems is so few items that parts are not worthwhile.
 )
 
 // hash returns the hash of a key. It is never zero.

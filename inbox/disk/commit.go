@@ -30,7 +30,7 @@ type group struct {
 
 	postponed bool          // the disk has no room for the changes
 	written   chan struct{} // closed when the batch is durable or has failed; nil if it is not being written
-	answered  chan struct{} // closed when acknowledge has stopped waiting for that
+	answered  chan struct{} // answered is closed when acknowledge has stopped waiting for the write.
 }
 
 // followsFailure reports whether the group has accepted a put whose predecessor has been taken back since. It must then
@@ -59,7 +59,7 @@ type committer struct {
 	queue     queue
 	groups    chan *group    // groups carries groups from commit to acknowledge.
 	turn      chan struct{}  // holds a token while no group is being written
-	writing   sync.WaitGroup // goroutines that write a group, or wait for that
+	writing   sync.WaitGroup // writing counts the goroutines that write a group, or wait for such a write.
 	stopped   chan struct{}  // closed when acknowledge has returned
 	durable   atomic.Uint64  // all entries up to this Seq are durable
 	watermark watermark

@@ -30,7 +30,7 @@ type engine struct {
 	pebble  *pebble.DB     // replaced only while readOnly is set, with the gate locked
 	gate    sync.RWMutex   // keeps new readers out during reopen and quiesce
 	readers sync.WaitGroup // calls between enter and leave
-	reading atomic.Int32   // their number
+	reading atomic.Int32   // reading is the number of those calls.
 
 	ctx        context.Context // cancelled by quiesce
 	cancel     context.CancelFunc

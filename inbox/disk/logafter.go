@@ -48,7 +48,7 @@ type forwardPage struct {
 
 	anchor   *inbox.Entry
 	entries  []*inbox.Entry
-	external []externalEntry // those of entries that lack their Data
+	external []externalEntry // external lists the entries that still lack their Data.
 	more     bool
 }
 

@@ -20,7 +20,7 @@ type logView struct {
 	*logInfo
 	engine *engine
 	bad    func(error) error // is told of each failed read, and returns nil to skip it
-	it     *pebble.Iterator  // over the entries; nil until it is needed
+	it     *pebble.Iterator  // it iterates over the entries. It is nil until it is needed.
 	err    error
 }
 

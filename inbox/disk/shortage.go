@@ -19,7 +19,7 @@ import (
 
 const (
 	stuckFor     = time.Second // stuckFor is how long a write waits for room before it is reported as refused.
-	reopenEvery  = time.Second // between looks at the free space of a read-only store
+	reopenEvery  = time.Second // reopenEvery is the time between looks at the free space of a read-only store.
 	maxPostponed = 8 << 20     // bytes of postponed changes beyond which logs are left as they are
 	reopenRoom   = 1 << 20     // reopenRoom is the free space below which opening for writing is not even tried.
 )

@@ -22,7 +22,7 @@ type Lender struct {
 	arrivals   *arrivals
 	departures *departures
 	borrowed   *Borrowed
-	current    map[crypto.PublicKey]*transfer // only of clients in holdings
+	current    map[crypto.PublicKey]*transfer // current has transfers only for clients in holdings.
 }
 
 // Stored records that there is mail for an absent client, and resumes any transfer of it.
