@@ -160,7 +160,7 @@ type reader struct {
 
 	caughtUp bool // caughtUp is set once catching up has been reported on this connection.
 	wanted   bool // a snapshot is due when the reader has next caught up
-	expired  bool // expired is set if the next entry has to report that entries have expired.
+	expired  bool // expired says that the next entry must have Expired set.
 }
 
 func (r *reader) readOn(ctx context.Context, conn *exchange.Conn) error {
