@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,11 +19,13 @@ func TestMessageDoesNotOvertakeASlowFailureOfThePolicy(t *testing.T) {
 			b := w.start("b", "")
 			b.stop()
 			failures := 0
+			bothSent := make(chan struct{})
 			b.policy.Send = func(context.Context, relay.SendInfo) error {
 				if failures == 2 { // the relay asks twice
 					return nil
 				}
 				failures++
+				<-bothSent // If the refusal came first, the sender's relay would refuse the second message as out of turn.
 				time.Sleep(delay)
 				return errors.New("the database is down")
 			}
@@ -32,6 +35,8 @@ func TestMessageDoesNotOvertakeASlowFailureOfThePolicy(t *testing.T) {
 			alice, bob := a.attach(testenv.NumberedIdentity(1)), b.attach(testenv.NumberedIdentity(2))
 			alice.text(bob.id, "one")
 			alice.text(bob.id, "two")
+			synctest.Wait()
+			close(bothSent)
 			require.Contains(t, alice.hears(5*time.Second), "one:4 internal")
 			alice.text(bob.id, "one")
 			require.Equal(t, want, bob.hears(time.Second))
