@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/reason"
 	"github.com/sotto-relay/sotto/relay/internal/admit"
 	"github.com/sotto-relay/sotto/relay/internal/fanout"
@@ -287,10 +288,8 @@ func (r *reader) takeTokens(bucket *rate.Limiter, n int, limit string) bool {
 // waitFor waits until ready can be received from, within a serialized call. It returns false if the
 // connection ends first.
 func (r *reader) waitFor(ready <-chan struct{}) bool {
-	select {
-	case <-ready:
+	if chans.Poll(ready) {
 		return true
-	default:
 	}
 	if r.receiving { // This call is on the reading goroutine; see pause.
 		r.throttled.Store(true)

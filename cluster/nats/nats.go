@@ -32,6 +32,7 @@ import (
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
@@ -143,9 +144,7 @@ type task struct {
 // server reports an error that it does not know.
 func (c *Cluster) redial(ctx context.Context, closed <-chan struct{}, dial func() (*nats.Conn, error)) {
 	for {
-		select {
-		case <-closed:
-		case <-ctx.Done():
+		if chans.Await(ctx, closed) != nil {
 			return
 		}
 		for retry.Sleep(ctx, reconnectWait) {

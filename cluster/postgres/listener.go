@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sotto-relay/sotto/cluster"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // The listener stops reading while this many events or bytes wait to be received. The rest waits in
@@ -116,10 +117,7 @@ func (l *listener) receive() (cluster.Event, error) {
 		l.mu.Lock()
 		l.buffered -= len(e.Payload)
 		l.mu.Unlock()
-		select {
-		case l.taken <- struct{}{}:
-		default:
-		}
+		chans.Signal(l.taken)
 		if l.s.err() == nil {
 			return e, nil
 		}

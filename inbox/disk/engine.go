@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
@@ -232,12 +233,7 @@ func (e *engine) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-flushed:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return chans.Await(ctx, flushed)
 }
 
 // quiesce cancels the background work, and waits for that and for all reads. err must already return

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sotto-relay/sotto/blob"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Files returns the store for the contents of files: a [blob.Dir] in the subdirectory "files", or a
@@ -59,10 +60,8 @@ func (s *fileStore) Put(ctx context.Context, name string, data []byte) error {
 // Delete waits for a running backup, whose copy of the database may still refer to the segments.
 func (s *fileStore) Delete(ctx context.Context, names []string) error {
 	if done := s.backupDone.Load(); done != nil {
-		select {
-		case <-*done:
-		case <-ctx.Done():
-			return fmt.Errorf("files cannot be deleted until the running backup has finished: %w", ctx.Err())
+		if err := chans.Await(ctx, *done); err != nil {
+			return fmt.Errorf("files cannot be deleted until the running backup has finished: %w", err)
 		}
 	}
 	return s.Store.Delete(ctx, names)

@@ -1,6 +1,10 @@
 package disk
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
+)
 
 // queueBytes limits the data of the puts that are not durable yet.
 const queueBytes = 64 << 20
@@ -56,10 +60,7 @@ func (q *queue) end() {
 }
 
 func (q *queue) wake() {
-	select {
-	case q.signal <- struct{}{}:
-	default:
-	}
+	chans.Signal(q.signal)
 }
 
 // next returns the oldest op. If there is none, over reports whether the queue has ended.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -40,15 +41,15 @@ type sendQueue struct {
 	turn chan struct{}    // a fair lock around push, so that small frames cannot starve a large one
 
 	mu      sync.Mutex
-	batch   sendBatch     // what waits
-	acks    []byte        // likewise, of frame.AckSize each
-	hasAcks bool          // batch contains ACK or WORK frames
-	bytes   int           // in batch, and being written
-	total   int64         // bytes of all frames so far
-	writing bool          // somebody writes, and takes the next batch too
-	room    chan struct{} // closed when there is some again, or the end; nil: nobody waits
-	err     error         // why the connection ended; nothing is taken any more
-	broken  error         // what a failed write said, until there is an err
+	batch   sendBatch   // what waits
+	acks    []byte      // likewise, of frame.AckSize each
+	hasAcks bool        // batch contains ACK or WORK frames
+	bytes   int         // in batch, and being written
+	total   int64       // bytes of all frames so far
+	writing bool        // somebody writes, and takes the next batch too
+	room    chans.Event // room fires when there is room again, or the connection has ended.
+	err     error       // why the connection ended; nothing is taken any more
+	broken  error       // what a failed write said, until there is an err
 	writer  sync.WaitGroup
 	sent    deadline.Transit
 	acksBy  time.Time // when the acknowledgements written so far should have arrived
@@ -118,10 +119,7 @@ func (q *sendQueue) push(ctx context.Context, size int, fill func(add func(*fram
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for q.ended() == nil && q.bytes > 0 && q.bytes+size > sendQueueBytes {
-		if q.room == nil {
-			q.room = make(chan struct{})
-		}
-		room := q.room
+		room := q.room.Next()
 		q.mu.Unlock()
 		select {
 		case <-room:
@@ -266,10 +264,7 @@ func (q *sendQueue) end(err error) error {
 
 // wake makes those who wait for room look again. The caller holds mu.
 func (q *sendQueue) wake() {
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
-	}
+	q.room.Fire()
 }
 
 // A lingerer is a connection that can wait for its peer to close; see stream.Conn.Linger.

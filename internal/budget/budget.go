@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Exempt is the number of bytes of each incoming message and of each queue that callers do not
@@ -33,7 +35,7 @@ type Budget struct {
 	mu        sync.Mutex
 	bySource  map[netip.Prefix]int64 // bytes that readers hold
 	overdrawn *Reader                // nil if no reader is overdrawing
-	freed     chan struct{}          // closed when memory is returned; nil if nobody waits
+	freed     chans.Event            // freed fires when memory is returned.
 	pools     []*Pool
 }
 
@@ -78,10 +80,7 @@ func (b *Budget) wake() {
 	for _, p := range b.pools {
 		p.grantWaiting()
 	}
-	if b.freed != nil {
-		close(b.freed)
-		b.freed = nil
-	}
+	b.freed.Fire()
 }
 
 // A Reader accounts for the message that one connection is reading. Only one goroutine at a time
@@ -155,10 +154,7 @@ func (r *Reader) try(n int64) (retry <-chan struct{}) {
 	case b.overdrawn == nil && (used <= b.limit || r.isLink.Load() && used <= b.linkLimit()):
 		b.overdrawn = r
 	default:
-		if b.freed == nil {
-			b.freed = make(chan struct{})
-		}
-		return b.freed
+		return b.freed.Next()
 	}
 	b.used.Add(n)
 	b.bySource[r.source] += n

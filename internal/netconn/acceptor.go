@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // ErrCrowded is what a connection is refused with that had taken longer than all
@@ -67,10 +69,8 @@ func NewAcceptor(l net.Listener, c AcceptorConfig) *Acceptor {
 // net.ErrClosed.
 func (l *Acceptor) Accept() (net.Conn, error) {
 	l.start.Do(func() { go l.run() })
-	select {
-	case <-l.closed:
+	if chans.Poll(l.closed) {
 		return nil, net.ErrClosed
-	default:
 	}
 	select {
 	case nc := <-l.ready:

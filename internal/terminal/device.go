@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 const (
@@ -64,10 +66,8 @@ func (d *device) Read(p []byte) (int, error) {
 }
 
 func (d *device) Write(p []byte) (int, error) {
-	select {
-	case <-d.closed:
+	if chans.Poll(d.closed) {
 		return 0, os.ErrClosed
-	default:
-		return d.out.Write(p)
 	}
+	return d.out.Write(p)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/input"
 	"github.com/sotto-relay/sotto/internal/retry"
@@ -91,12 +92,7 @@ func await(ctx context.Context, done <-chan struct{}) error {
 	if done == nil {
 		return nil
 	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return chans.Await(ctx, done)
 }
 
 func (r *remoteKeys) current() (keys []jose.JSONWebKey, fetched time.Time, err error) {

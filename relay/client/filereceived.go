@@ -6,6 +6,8 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 var errNoFilePolicy = errors.New("client: this client refuses all files; set Accept in Config.Files to receive them")
@@ -76,7 +78,7 @@ func (s *savedFiles) add(e FileEvent) {
 		s.queue = s.queue[1:]
 		s.skipped++
 	}
-	signal(s.ready)
+	chans.Signal(s.ready)
 }
 
 func (s *savedFiles) take() (e FileEvent, ok bool) {
@@ -84,7 +86,7 @@ func (s *savedFiles) take() (e FileEvent, ok bool) {
 	skipped := s.skipped
 	if ok = len(s.queue) > 0; ok {
 		e, s.queue, s.skipped = s.queue[0], s.queue[1:], 0
-		signal(s.ready) // Wake another loop that may be waiting.
+		chans.Signal(s.ready) // Wake another loop that may be waiting.
 	}
 	s.mu.Unlock()
 	if skipped > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
@@ -106,7 +107,7 @@ func (w *noticeWorker) post(job func(context.Context)) bool {
 		return false
 	}
 	w.queue = append(w.queue, job)
-	signal(w.work)
+	chans.Signal(w.work)
 	return true
 }
 
@@ -134,9 +135,7 @@ func (w *noticeWorker) awaitReport() {
 func (w *noticeWorker) run() {
 	ctx := w.life
 	for {
-		select {
-		case <-w.work:
-		case <-ctx.Done():
+		if chans.Await(ctx, w.work) != nil {
 			return
 		}
 		w.mu.Lock()

@@ -291,11 +291,3 @@ func (s *session) handleResponse(payload []byte) {
 		s.requests.Settle(r.Req, r, nil)
 	}
 }
-
-// signal wakes the reader of a channel with a capacity of one, without blocking.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

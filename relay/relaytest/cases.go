@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -128,9 +129,7 @@ func (s *suite) cut() {
 	s.settle()
 	frozen.listen()
 	s.settle()
-	select {
-	case <-frozen.ended:
-	default:
+	if !chans.Poll(frozen.ended) {
 		s.Error("a connection that took nothing for 40 s is still there")
 	}
 	again := s.as("bob")
@@ -150,9 +149,7 @@ func (s *suite) takeover() {
 	second := s.as("bob")
 	saying.Wait()
 	s.settle()
-	select {
-	case <-first.ended:
-	default:
+	if !chans.Poll(first.ended) {
 		s.Error("the older session of the address is still there")
 	}
 	frozen := s.login("bob") // replaced before it has read anything

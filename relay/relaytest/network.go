@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -70,8 +72,8 @@ type Network struct {
 	seed uint64
 
 	mu        sync.Mutex
-	faults    [2]Faults     // out, in
-	changed   chan struct{} // closed when faults change
+	faults    [2]Faults   // out, in
+	changed   chans.Event // changed fires when the faults change.
 	links     map[*link]struct{}
 	opened    uint64
 	busy      [2]time.Time // busy is the time until which the bandwidth of each direction is reserved.
@@ -89,7 +91,7 @@ func NewNetwork(t testing.TB, seed uint64) *Network {
 		seed = rand.Uint64() | 1
 	}
 	t.Logf("relaytest: the network's seed is %#x", seed)
-	n := &Network{seed: seed, changed: make(chan struct{}), links: make(map[*link]struct{})}
+	n := &Network{seed: seed, links: make(map[*link]struct{})}
 	t.Cleanup(n.close)
 	return n
 }
@@ -121,8 +123,7 @@ func (n *Network) Suspend() (resume func()) {
 
 // notify wakes the goroutines that wait for the faults to change. The caller holds mu.
 func (n *Network) notify() {
-	close(n.changed)
-	n.changed = make(chan struct{})
+	n.changed.Fire()
 }
 
 // Cut breaks every connection that there is: what is on the way is lost, and both
@@ -146,10 +147,7 @@ func (n *Network) Play(ctx context.Context, script []Step) {
 		if s.Cut {
 			n.Cut()
 		}
-		select {
-		case <-time.After(s.For):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, s.For)
 		if s.Out.BlackHole || s.In.BlackHole {
 			n.Cut()
 		}
@@ -294,7 +292,7 @@ func (n *Network) state(dir int) (Faults, <-chan struct{}) {
 	defer n.mu.Unlock()
 	f := n.faults[dir]
 	f.Stall = f.Stall || n.suspended > 0
-	return f, n.changed
+	return f, n.changed.Next()
 }
 
 // reserve occupies a direction for d, after earlier reservations, and returns when that ends.

@@ -1,6 +1,10 @@
 package relaytest
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
+)
 
 // queued is how many pieces a queue holds if no size in bytes is given.
 const queued = 16
@@ -25,7 +29,7 @@ func (q *queue) push(p piece, size int, stop <-chan struct{}) bool {
 	defer q.mu.Unlock()
 	q.pieces = append(q.pieces, p)
 	q.bytes += len(p.data)
-	signal(q.pushed)
+	chans.Signal(q.pushed)
 	switch {
 	case size <= 0:
 		return q.wait(q.popped, stop, func() bool { return len(q.pieces) <= queued })
@@ -45,7 +49,7 @@ func (q *queue) pop(stop <-chan struct{}) (piece, bool) {
 	p := q.pieces[0]
 	q.pieces[0], q.pieces = piece{}, q.pieces[1:]
 	q.bytes -= len(p.data)
-	signal(q.popped)
+	chans.Signal(q.popped)
 	return p, true
 }
 
@@ -62,11 +66,4 @@ func (q *queue) wait(changed, stop <-chan struct{}, ready func() bool) bool {
 		q.mu.Lock()
 	}
 	return ok
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

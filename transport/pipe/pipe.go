@@ -19,6 +19,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -111,10 +112,8 @@ func (n *Network) Dial(ctx context.Context) (transport.Conn, error) {
 
 // Accept waits for the next connection. After Close it fails with net.ErrClosed.
 func (n *Network) Accept() (transport.Conn, error) {
-	select {
-	case <-n.closed:
+	if chans.Poll(n.closed) {
 		return nil, net.ErrClosed
-	default:
 	}
 	select {
 	case c := <-n.conns:

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/ratelimit"
 	"github.com/sotto-relay/sotto/transport"
@@ -80,10 +81,8 @@ func (l *Listener) Accept() (transport.Conn, error) {
 			go l.read(s)
 		}
 	})
-	select {
-	case <-l.closed:
+	if chans.Poll(l.closed) {
 		return nil, l.err
-	default:
 	}
 	select {
 	case c := <-l.backlog:

@@ -6,10 +6,10 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
-	"github.com/sotto-relay/sotto/mesh/internal/serial"
 )
 
 // A Lender decides which relay gets the mail that is stored here for an absent client. There is at
@@ -205,7 +205,7 @@ func (ls *Leases) HandleDone(payload []byte, now time.Time) error {
 			ls.remove(x)
 			ls.link.Traffic.Answered()
 			x.transfer.done = append(x.transfer.done, x.seq)
-			serial.Signal(x.transfer.wake)
+			chans.Signal(x.transfer.wake)
 		} else { // its lease has run out
 			ls.link.Wasted(now)
 		}

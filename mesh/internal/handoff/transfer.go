@@ -8,11 +8,11 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/brepstore"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
 	"github.com/sotto-relay/sotto/mesh/internal/locate"
 	"github.com/sotto-relay/sotto/mesh/internal/peering"
-	"github.com/sotto-relay/sotto/mesh/internal/serial"
 )
 
 const (
@@ -71,7 +71,7 @@ func (t *transfer) resume() {
 	switch {
 	case t == nil || t.stopped:
 	case t.running:
-		serial.Signal(t.wake)
+		chans.Signal(t.wake)
 	case t.previous != nil && t.previous.running: // its end resumes this one
 	default:
 		t.running, t.previous = true, nil
@@ -83,7 +83,7 @@ func (t *transfer) resume() {
 func (t *transfer) stop() {
 	if t != nil {
 		t.stopped = true
-		serial.Signal(t.wake)
+		chans.Signal(t.wake)
 	}
 }
 

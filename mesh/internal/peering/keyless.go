@@ -2,7 +2,7 @@ package peering
 
 import (
 	"github.com/sotto-relay/sotto/crypto"
-	"github.com/sotto-relay/sotto/mesh/internal/serial"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // keylessPeers tracks, by address, the peers that the operator named without a key.
@@ -40,6 +40,6 @@ func (k keylessPeers) presented(key crypto.PublicKey) bool {
 // redial is called when a relay dials us. It may be one of these peers, which has just started.
 func (k keylessPeers) redial() {
 	for _, p := range k {
-		serial.Signal(p.redial)
+		chans.Signal(p.redial)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // An Executor is a mutex, a queue of effects and a group of goroutines that end together.
@@ -72,7 +74,7 @@ func (e *Executor) Context() context.Context { return e.ctx }
 // Later queues an effect.
 func (e *Executor) Later(effect func()) {
 	e.effects = append(e.effects, effect)
-	Signal(e.wake)
+	chans.Signal(e.wake)
 }
 
 // Drain runs effects until there are none. The caller must not hold the mutex.
@@ -135,12 +137,4 @@ func (e *Executor) After(d time.Duration, f func()) (cancel func()) {
 func (e *Executor) Wait() {
 	e.group.Wait()
 	e.Drain()
-}
-
-// Signal wakes the receiver of a channel with capacity one, without blocking.
-func Signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 )
@@ -75,10 +76,8 @@ func (c *caller) call(ctx context.Context, addr Addr, request []byte) ([]byte, e
 	}
 	s := c.acquire(addr)
 	defer c.release(s)
-	select {
-	case <-s.dialed:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, ctx.Err())
+	if err := chans.Await(ctx, s.dialed); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, err)
 	}
 	if s.err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotDelivered, s.err)
@@ -87,12 +86,7 @@ func (c *caller) call(ctx context.Context, addr Addr, request []byte) ([]byte, e
 }
 
 func (s *sharedChannel) isDialed() bool {
-	select {
-	case <-s.dialed:
-		return true
-	default:
-		return false
-	}
+	return chans.Poll(s.dialed)
 }
 
 // usable reports whether a new call has a chance on s.

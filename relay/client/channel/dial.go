@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
@@ -104,10 +105,7 @@ func (d *dialing) receive(_ frame.Channel, payload []byte) {
 }
 
 func (d *dialing) reconnected() {
-	select {
-	case d.resend <- struct{}{}:
-	default:
-	}
+	chans.Signal(d.resend)
 }
 
 // stop has nothing to do, since Dial watches the Mux itself.

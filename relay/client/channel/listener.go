@@ -13,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/protocol"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
@@ -73,10 +74,8 @@ func (m *Mux) Listen(ctx context.Context, service string, allow func(crypto.Publ
 	if allow == nil {
 		return nil, errors.New("channel: Listen requires an allow function, such as channel.Allow(key) or channel.AllowAll")
 	}
-	select {
-	case <-m.work.Handlers.Closed():
+	if chans.Poll(m.work.Handlers.Closed()) {
 		return nil, client.ErrClosed
-	default:
 	}
 	l := &Listener{
 		acceptor: m.acceptor, addr: Addr{m.endpoints.Identity.Public(), service}, allow: allow,

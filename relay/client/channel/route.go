@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/channel/internal/routing"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
@@ -64,10 +65,7 @@ func (r *route) hear(size int, acknowledged uint64) {
 	if total := r.carried.Add(n); total >= busyBytes && total-n < busyBytes {
 		close(r.busy)
 	}
-	select {
-	case r.heard <- struct{}{}:
-	default:
-	}
+	chans.Signal(r.heard)
 }
 
 // each calls f with the lock of each open channel, and then updates that channel.
@@ -95,10 +93,7 @@ func (r *route) Activity() routing.Activity {
 func (r *route) Throttle(on bool) { r.each(func(c *Channel) { c.stream.Throttle(on) }) }
 
 func (r *route) Ping() error {
-	select {
-	case <-r.heard:
-	default:
-	}
+	chans.Poll(r.heard)
 	if channels := r.table.remotes.channels(r.remoteID); len(channels) > 0 {
 		channels[0].checkPeer(false)
 	}

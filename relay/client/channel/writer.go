@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/endpoint"
 )
 
@@ -64,10 +65,7 @@ func (w *writer) finish() {
 }
 
 func (w *writer) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	chans.Signal(w.wake)
 }
 
 // pop returns the source whose turn it is, or nil.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
@@ -49,11 +50,11 @@ func (w *window) readChunks() int { return max(w.size/8/fileframe.ChunkSize, 1) 
 type sharedWindow struct {
 	mu      sync.Mutex
 	window  window
-	changed chan struct{} // closed and replaced by update
+	changed chans.Event // changed fires after each update.
 }
 
 func newSharedWindow() *sharedWindow {
-	return &sharedWindow{window: window{size: minWindow}, changed: make(chan struct{})}
+	return &sharedWindow{window: window{size: minWindow}}
 }
 
 func (s *sharedWindow) get() *window {
@@ -66,22 +67,19 @@ func (s *sharedWindow) update(f func(*window)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.window)
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Fire()
 }
 
 // await calls take after each update, until it returns true.
 func (s *sharedWindow) await(ctx context.Context, take func(*window) bool) error {
 	for {
 		s.mu.Lock()
-		taken, changed := take(&s.window), s.changed
+		taken, changed := take(&s.window), s.changed.Next()
 		s.mu.Unlock()
 		if taken {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if chans.Await(ctx, changed) != nil {
 			return context.Cause(ctx)
 		}
 	}

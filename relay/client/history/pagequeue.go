@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 )
@@ -53,7 +54,7 @@ func (q *pageQueue) add(r *logs.Reply) {
 	} else {
 		q.pages, q.ended = append(q.pages, r), r.Flags&logs.Last != 0
 	}
-	signal(q.arrived)
+	chans.Signal(q.arrived)
 }
 
 // next waits for the next reply.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -30,7 +31,7 @@ func (w *writer) send() {
 		}
 		w.queue = nil
 		w.ended = err
-		signal(w.room)
+		chans.Signal(w.room)
 	})
 }
 

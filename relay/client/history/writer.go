@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
@@ -101,9 +102,7 @@ func withUnknownOutcome(err error) error {
 
 // end gives the entry its result, unless it has one. The caller holds writer.mu.
 func (p *pending) end(err error) {
-	select {
-	case <-p.done:
-	default:
+	if !chans.Poll(p.done) {
 		p.err = cmp.Or(p.err, err)
 		close(p.done)
 	}
@@ -256,7 +255,7 @@ func (w *writer) withdraw(p *pending, result error) (unsent bool) {
 		if unsent {
 			w.bytes -= len(p.Body) - entryHeadSize
 			p.Body, p.recorded = slices.Clone(p.Body[:entryHeadSize]), false
-			if signal(w.room); result != nil {
+			if chans.Signal(w.room); result != nil {
 				p.end(result)
 			}
 		}
@@ -319,7 +318,7 @@ func (w *writer) update(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
-	signal(w.wake)
+	chans.Signal(w.wake)
 }
 
 // failAll ends the entries that may be sent, since those after a failed one would follow a gap.
@@ -362,7 +361,7 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 	default:
 		p.isGone = w.log.parts.Appends.Discard(p.Number)
 	}
-	signal(w.room)
+	chans.Signal(w.room)
 	failure := cmp.Or(p.err, err)
 	if failure == errWithdrawn {
 		failure = nil
@@ -375,12 +374,4 @@ func (w *writer) settle(p *pending, roster *[16]byte, err error) {
 func isFinal(err error) bool {
 	return errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrRemoved) ||
 		errors.Is(err, client.ErrReadOnly) || isMoved(err)
-}
-
-// signal wakes the reader of a channel with a capacity of one, without blocking.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

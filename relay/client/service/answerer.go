@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client"
 	"github.com/sotto-relay/sotto/relay/client/channel"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
@@ -111,10 +112,8 @@ func (a *answerer) isHopeless(to destination, err error, tried time.Duration) bo
 	if errors.Is(err, client.ErrDenied) || errors.Is(err, channel.ErrUnsupported) {
 		return true
 	}
-	select {
-	case <-a.work.Handlers.Closed():
+	if chans.Poll(a.work.Handlers.Closed()) {
 		return tried >= patience
-	default:
-		return tried >= patience && a.room.isFull(to)
 	}
+	return tried >= patience && a.room.isFull(to)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // minAnswerCost is the size, in bytes, at which smaller answers are counted.
@@ -42,7 +43,7 @@ type load struct {
 type room struct {
 	mu    sync.Mutex
 	loads map[account]load
-	wake  chan struct{} // closed at the next change; nil if nobody waits
+	wake  chans.Event // wake fires at each change.
 }
 
 // add adds an answer to its accounts if sign is 1, and subtracts it if sign is -1.
@@ -56,10 +57,7 @@ func (r *room) add(to destination, answer []byte, sign int) {
 			delete(r.loads, a)
 		}
 	}
-	if r.wake != nil {
-		close(r.wake)
-		r.wake = nil
-	}
+	r.wake.Fire()
 }
 
 // obstacle returns the load that keeps a request from starting, and a channel that is closed at the next change. The
@@ -71,10 +69,7 @@ func (r *room) obstacle(to destination) (full load, changed <-chan struct{}) {
 		if r.loads[a].bytes < a.limit {
 			continue
 		}
-		if r.wake == nil {
-			r.wake = make(chan struct{})
-		}
-		return r.loads[a], r.wake
+		return r.loads[a], r.wake.Next()
 	}
 	return load{}, nil
 }

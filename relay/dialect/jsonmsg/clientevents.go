@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // An Event is one of *[Message], *[Unreadable], *[PeerKey], *[Ack], *[Queued], *[RoomMessage],
@@ -142,21 +143,14 @@ type clientEvents struct {
 	mu    sync.Mutex
 	queue []Event
 	bytes int
-	stall chan struct{} // closed, and replaced, when nothing was taken for too long
-	end   error         // nothing more comes
+	stall chans.Event // stall fires when nothing has been taken for too long.
+	end   error       // nothing more comes
 }
 
 func newClientEvents() *clientEvents {
 	return &clientEvents{
 		ready: make(chan struct{}, 1), taken: make(chan struct{}, 1),
-		done: make(chan struct{}), stall: make(chan struct{}),
-	}
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		done: make(chan struct{}),
 	}
 }
 
@@ -165,7 +159,7 @@ func (q *clientEvents) add(e Event) {
 	defer q.mu.Unlock()
 	q.queue = append(q.queue, e)
 	q.bytes += e.size()
-	signal(q.ready)
+	chans.Signal(q.ready)
 }
 
 func (q *clientEvents) isFull() bool {
@@ -185,8 +179,7 @@ func (q *clientEvents) awaitRoom(ctx context.Context) {
 			return
 		case <-t.C:
 			q.mu.Lock()
-			close(q.stall)
-			q.stall = make(chan struct{})
+			q.stall.Fire()
 			q.mu.Unlock()
 		}
 		t.Stop()
@@ -197,7 +190,7 @@ func (q *clientEvents) awaitRoom(ctx context.Context) {
 func (q *clientEvents) stalled() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.stall
+	return q.stall.Next()
 }
 
 // take waits for the oldest event. What is in the queue comes before its end.
@@ -229,9 +222,9 @@ func (q *clientEvents) pop() (Event, error) {
 	q.queue = q.queue[1:]
 	q.bytes -= e.size()
 	if len(q.queue) > 0 {
-		signal(q.ready) // for another goroutine that takes
+		chans.Signal(q.ready) // for another goroutine that takes
 	}
-	signal(q.taken)
+	chans.Signal(q.taken)
 	return e, nil
 }
 

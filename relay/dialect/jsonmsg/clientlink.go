@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
@@ -161,9 +162,7 @@ func (l *clientLink) awaitTimeout(ctx context.Context) bool {
 		if left < time.Second {
 			return true
 		}
-		select {
-		case <-time.After(left):
-		case <-l.ctx.Done():
+		if !retry.Sleep(l.ctx, left) {
 			return false
 		}
 	}
@@ -229,9 +228,7 @@ func (l *clientLink) accept() {
 	l.accepted = true
 	l.c.resume()
 	l.running.Go(l.send)
-	select {
-	case <-l.c.online:
-	default:
+	if !chans.Poll(l.c.online) {
 		close(l.c.online)
 	}
 }

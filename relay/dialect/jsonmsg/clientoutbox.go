@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // encode returns a message: its type, and the fields with their values, all
@@ -64,7 +65,7 @@ func (q *clientOutbox) put(o *outgoing, again bool) {
 	err := q.closed
 	if err == nil && !(again && slices.Contains(q.queue, o)) {
 		q.queue = append(q.queue, o)
-		signal(q.more)
+		chans.Signal(q.more)
 	}
 	q.mu.Unlock()
 	if err != nil {
@@ -93,7 +94,7 @@ func (q *clientOutbox) first(list ...*outgoing) error {
 	}
 	rest := slices.DeleteFunc(q.queue, func(o *outgoing) bool { return slices.Contains(list, o) })
 	q.queue = append(slices.Clone(list), rest...)
-	signal(q.more)
+	chans.Signal(q.more)
 	return nil
 }
 
@@ -116,10 +117,8 @@ func (q *clientOutbox) next(ctx context.Context) (*outgoing, error) {
 			return o, nil
 		}
 		q.mu.Unlock()
-		select {
-		case <-q.more:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := chans.Await(ctx, q.more); err != nil {
+			return nil, err
 		}
 	}
 }

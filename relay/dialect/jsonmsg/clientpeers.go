@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 )
 
@@ -19,7 +20,7 @@ type clientPeers struct {
 	xchacha bool
 
 	mu      sync.Mutex
-	changed chan struct{}                      // closed, and replaced, when a key has been pinned
+	changed chans.Event                        // changed fires when a key has been pinned.
 	asked   map[string]bool                    // whom we have told our key to be told his
 	told    map[string]time.Time               // when we have told somebody ours because he told his
 	boxes   *ttlcache.Cache[boxName, struct{}] // the latest ones; nil until the first
@@ -28,9 +29,8 @@ type clientPeers struct {
 func newClientPeers(self string, key *crypto.X25519PrivateKey, o *ClientOptions) *clientPeers {
 	return &clientPeers{
 		self: self, key: key, pins: o.Pins, xchacha: o.XChaCha,
-		changed: make(chan struct{}),
-		asked:   make(map[string]bool),
-		told:    make(map[string]time.Time),
+		asked: make(map[string]bool),
+		told:  make(map[string]time.Time),
 	}
 }
 
@@ -85,8 +85,7 @@ func (p *clientPeers) pin(addr string, key crypto.X25519Key) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.changed)
-	p.changed = make(chan struct{})
+	p.changed.Fire()
 	return nil
 }
 
@@ -94,7 +93,7 @@ func (p *clientPeers) pin(addr string, key crypto.X25519Key) error {
 func (p *clientPeers) changes() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.changed
+	return p.changed.Next()
 }
 
 // asks notes that somebody is asked for his key.

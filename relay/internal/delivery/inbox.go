@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/poolstore"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
@@ -53,7 +54,7 @@ func (r *Router) Rescan(a msg.Address) {
 		rc.flow.divert()
 		rc.startReader(confirmation{})
 	}
-	signal(rc.wake)
+	chans.Signal(rc.wake)
 }
 
 // Watch returns a channel that is signaled whenever a message has been stored for a.
@@ -76,7 +77,7 @@ func (r *Router) SignalWatchers() {
 	for _, rc := range r.recipients.list() {
 		rc.mu.Lock()
 		for _, w := range rc.watchers {
-			signal(w)
+			chans.Signal(w)
 		}
 		rc.mu.Unlock()
 	}

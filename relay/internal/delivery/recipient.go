@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -186,10 +187,10 @@ func (rc *recipient) endPutFrom(sender Sender, seq uint64, ordered bool) {
 	if online && ordered && rc.flow.phase != live {
 		rc.ensureReader()
 	}
-	signal(rc.wake)
+	chans.Signal(rc.wake)
 	if seq != 0 {
 		for _, w := range rc.watchers {
-			signal(w)
+			chans.Signal(w)
 		}
 	}
 	rc.mu.Unlock()
@@ -198,13 +199,5 @@ func (rc *recipient) endPutFrom(sender Sender, seq uint64, ordered bool) {
 	}
 	if seq != 0 && !hasReceiver {
 		rc.announceKept()
-	}
-}
-
-// signal wakes the receiver of a channel with a capacity of one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

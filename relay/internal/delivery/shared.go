@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -62,7 +63,7 @@ func (rc *recipient) wakeUp(rescan bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	for _, w := range rc.watchers {
-		signal(w)
+		chans.Signal(w)
 	}
 	switch {
 	case rc.consumer == nil:
@@ -75,7 +76,7 @@ func (rc *recipient) wakeUp(rescan bool) {
 	rc.flow.unread = true
 	rc.flow.divert()
 	rc.ensureReader()
-	signal(rc.wake)
+	chans.Signal(rc.wake)
 }
 
 // Copy queues copies of m for the local sessions of its recipient that do not consume the inbox. It

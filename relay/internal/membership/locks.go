@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cluster"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Locks locks names across nodes. Callers queue within their node first, so a lock's set has at most
@@ -91,8 +92,5 @@ func (l *Locks) queueAndWait(ctx context.Context, set cluster.Set, own []cluster
 func (l *Locks) wake(name inbox.Address) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	select {
-	case l.waiting[name] <- struct{}{}:
-	default:
-	}
+	chans.Signal(l.waiting[name])
 }

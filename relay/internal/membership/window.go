@@ -1,13 +1,17 @@
 package membership
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
+)
 
 // A Window counts work in progress, so that its producers can wait while there is too much. It is
 // safe for concurrent use. The zero value is empty.
 type Window struct {
 	mu       sync.Mutex
 	used     int
-	released chan struct{} // closed by the next Release; nil if nobody waits
+	released chans.Event // released fires at each Release.
 }
 
 // Acquire adds n, regardless of any limit.
@@ -22,10 +26,7 @@ func (w *Window) Release(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.used -= n
-	if w.released != nil {
-		close(w.released)
-		w.released = nil
-	}
+	w.released.Fire()
 }
 
 // Used returns the current amount.
@@ -59,8 +60,5 @@ func (w *Window) tryAcquire(limit, n int) <-chan struct{} {
 		w.used += n
 		return nil
 	}
-	if w.released == nil {
-		w.released = make(chan struct{})
-	}
-	return w.released
+	return w.released.Next()
 }

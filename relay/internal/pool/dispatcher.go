@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -54,7 +55,7 @@ func newDispatcher(t *Table, a msg.Address, link Link) *dispatcher {
 func (d *dispatcher) join(link Link) *Worker {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if isClosed(d.deserted) {
+	if chans.Poll(d.deserted) {
 		return nil
 	}
 	w := &Worker{dispatcher: d, link: link, jobs: make(map[messageKey]*job), wake: make(chan struct{}, 1)}
@@ -76,7 +77,7 @@ func (d *dispatcher) leave(w *Worker) {
 	d.changed()
 }
 
-func (d *dispatcher) isStarted() bool { return isClosed(d.started) }
+func (d *dispatcher) isStarted() bool { return chans.Poll(d.started) }
 
 // run runs the indexer and the settler. It returns when the dispatcher is deserted and has settled all jobs.
 func (d *dispatcher) run() {
@@ -105,7 +106,7 @@ func (d *dispatcher) run() {
 func (d *dispatcher) changed() {
 	next := d.index.ripen(time.Now())
 	switch {
-	case next.IsZero() || isClosed(d.deserted):
+	case next.IsZero() || chans.Poll(d.deserted):
 		d.timer.Stop()
 		next = time.Time{}
 	case !next.Equal(d.timerDue):
@@ -118,7 +119,7 @@ func (d *dispatcher) changed() {
 	}
 	for _, w := range d.workers {
 		if w.room() > 0 {
-			signal(w.wake)
+			chans.Signal(w.wake)
 		}
 	}
 }
@@ -197,21 +198,4 @@ func (d *dispatcher) persist(call func() error) bool {
 		}
 	}
 	return false
-}
-
-// signal wakes the receiver of a channel with a capacity of one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/poolstore"
 )
 
@@ -28,7 +29,7 @@ func (d *dispatcher) rescan() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mustRescan = true
-	signal(d.toIndex)
+	chans.Signal(d.toIndex)
 }
 
 func (d *dispatcher) reread(seqs []uint64) {
@@ -39,7 +40,7 @@ func (d *dispatcher) reread(seqs []uint64) {
 		d.mustRescan = true
 		d.released = nil
 	}
-	signal(d.toIndex)
+	chans.Signal(d.toIndex)
 }
 
 // An indexer is the state of the goroutine that reads the inbox.
@@ -62,7 +63,7 @@ func (d *dispatcher) runIndexer() {
 		d.mu.Unlock()
 		d.persist(func() error {
 			switch {
-			case isClosed(d.deserted):
+			case chans.Poll(d.deserted):
 				return nil
 			case whole:
 				return x.readAll()
@@ -119,7 +120,7 @@ func (x *indexer) readOn(counts map[string][]byte) error {
 	var jobs []*job
 	defer func() { x.see(jobs) }()
 	for e, err := range config.Inbox.Entries(config.Context, x.address, x.cursor) {
-		if err != nil || isClosed(x.deserted) {
+		if err != nil || chans.Poll(x.deserted) {
 			return err
 		}
 		j := newJob(e)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
 )
@@ -37,7 +38,7 @@ func (d *dispatcher) report(o outcome) {
 		o.job.entry = nil
 	}
 	d.outcomes = append(d.outcomes, o)
-	signal(d.toSettle)
+	chans.Signal(d.toSettle)
 }
 
 func (d *dispatcher) lockAndReport(o outcome) {

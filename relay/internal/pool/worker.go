@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/internal/sendq"
 	"github.com/sotto-relay/sotto/relay/msg"
@@ -73,7 +74,7 @@ func (w *Worker) Start(formerDone <-chan struct{}) {
 		d.formerDone = formerDone
 		close(d.started)
 	}
-	signal(w.wake)
+	chans.Signal(w.wake)
 }
 
 // Take sets how many unanswered jobs the worker wants.
@@ -113,7 +114,7 @@ func (w *Worker) Close() {
 	w.closed = true
 	w.leaving = true
 	w.window = 0
-	signal(w.wake)
+	chans.Signal(w.wake)
 }
 
 // Acknowledge finishes a job. Without a proof, the job is deleted but not remembered as finished.
@@ -186,7 +187,7 @@ func (w *Worker) answer(from msg.Address, id msg.ID, decide func(*job) outcome) 
 	o := decide(j)
 	o.job = j
 	d.report(o)
-	signal(w.wake)
+	chans.Signal(w.wake)
 	return true
 }
 

@@ -3,6 +3,8 @@ package push
 import (
 	"slices"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // readTime is how long a primary session has to read a letter before the key's other devices are woken for it.
@@ -20,10 +22,7 @@ func (h *heldLetters) wake() {
 	if h == nil {
 		return
 	}
-	select {
-	case h.changed <- struct{}{}:
-	default:
-	}
+	chans.Signal(h.changed)
 }
 
 // Wants reports whether a key gets pushes for the letters of a sender.

@@ -41,6 +41,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/internal/ledger"
 	"github.com/sotto-relay/sotto/relay/msg"
 	"github.com/sotto-relay/sotto/transport"
@@ -109,7 +110,7 @@ type Queue struct {
 	gaps    *gaps // nil if there are none
 	tally   tally
 
-	changed chan struct{}    // closed by wakeWaiters; nil unless waitWhile is waiting
+	changed chans.Event      // changed wakes waitWhile.
 	waiters [2]chan struct{} // waiters is indexed by Waiter; see Progress.
 	waiting [2]int32         // the calls of Progress that EndProgress has not matched
 }
@@ -224,16 +225,10 @@ func (q *Queue) EndProgress(w Waiter) {
 }
 
 func (q *Queue) wakeWaiters() {
-	if q.changed != nil {
-		close(q.changed)
-		q.changed = nil
-	}
+	q.changed.Fire()
 	for _, c := range &q.waiters {
 		if c != nil {
-			select {
-			case c <- struct{}{}:
-			default:
-			}
+			chans.Signal(c)
 		}
 	}
 }
@@ -258,10 +253,7 @@ func (q *Queue) waitWhile(ctx context.Context, condition func() bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for condition() && ctx.Err() == nil {
-		if q.changed == nil {
-			q.changed = make(chan struct{})
-		}
-		changed := q.changed
+		changed := q.changed.Next()
 		q.mu.Unlock()
 		select {
 		case <-changed:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -141,9 +142,7 @@ func (s *session) awaitKeys(ctx context.Context) {
 			continue
 		}
 		for _, changed := g.Epoch(); lacksKey(g); _, changed = g.Epoch() {
-			select {
-			case <-changed:
-			case <-ctx.Done():
+			if chans.Await(ctx, changed) != nil {
 				return
 			}
 		}

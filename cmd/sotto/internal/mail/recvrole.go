@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
 	"github.com/sotto-relay/sotto/relay/client"
 )
@@ -37,10 +38,7 @@ func (r *receiver) claim(ctx context.Context, c *client.Client) error {
 
 // roleChanged must not block, since the client calls it.
 func (r *receiver) roleChanged() {
-	select {
-	case r.roleChanges <- struct{}{}:
-	default:
-	}
+	chans.Signal(r.roleChanges)
 }
 
 // reportLoss waits until another device has taken the mail over, and says so.

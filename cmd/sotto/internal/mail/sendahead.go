@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/cmd/sotto/internal/account"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client"
 )
 
@@ -28,12 +29,7 @@ type posting struct {
 }
 
 func (p *posting) isDone() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
+	return chans.Poll(p.done)
 }
 
 // mustConclude reports whether the oldest of the postings is to be concluded before the next item is sent.

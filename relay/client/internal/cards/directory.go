@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -61,9 +62,7 @@ func (d *Directory) UntilStalled(ctx context.Context) (context.Context, context.
 		defer cancel()
 		for busy := true; busy; {
 			before, sending := d.traffic(), d.bytesInFlight() > 0
-			select {
-			case <-time.After(idlePatience):
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, idlePatience) {
 				return
 			}
 			busy = d.requests.Online() && (sending || d.traffic() != before)

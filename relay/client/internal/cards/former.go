@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
 	"github.com/sotto-relay/sotto/relay/client/internal/records"
@@ -79,9 +80,7 @@ func (f *Former) awaitKey(ctx context.Context, id crypto.KeyID) bool {
 		if f.cfg.Keys.HasFormer(id) {
 			return true
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if chans.Await(ctx, changed) != nil {
 			return false
 		}
 	}

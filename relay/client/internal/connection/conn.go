@@ -10,6 +10,7 @@ import (
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/passwire"
@@ -106,10 +107,7 @@ func (c *Conn) compareClocks(asked, relayTime time.Time) {
 	skew.measure(asked, relayTime, c.cfg.Now())
 	ahead := skew.ahead()
 	if (ahead - before).Abs() > time.Minute {
-		select {
-		case c.skewed <- struct{}{}:
-		default:
-		}
+		chans.Signal(c.skewed)
 	}
 	if ahead.Abs() > reportSkew && before.Abs() <= reportSkew {
 		c.cfg.Logger.Warn("client: " + c.cfg.ClockError(ahead).Error())

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/retry"
 )
 
 // A Bucket describes a token bucket. A zero rate is unlimited.
@@ -89,10 +90,7 @@ func (p *Pacer) Wait(ctx context.Context, f *frame.Brep) error {
 		delay = max(delay, p.reservePublication(now))
 	}
 	if delay > 0 {
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-		}
+		retry.Sleep(ctx, delay)
 	}
 	return ctx.Err()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/role"
 )
 
@@ -35,16 +36,16 @@ type RoleState struct {
 
 	mu      sync.Mutex
 	current Role
-	changed chan struct{}
+	changed chans.Event
 }
 
-func newRoleState(cfg *Config) *RoleState { return &RoleState{cfg: cfg, changed: make(chan struct{})} }
+func newRoleState(cfg *Config) *RoleState { return &RoleState{cfg: cfg} }
 
 // Get returns the role, and a channel that is closed when it changes.
 func (r *RoleState) Get() (Role, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.current, r.changed
+	return r.current, r.changed.Next()
 }
 
 // Set changes the role, and calls Trace.Primary if the client has gained or lost the primary role.
@@ -53,8 +54,7 @@ func (r *RoleState) Set(next Role) {
 	previous := r.current
 	if next != previous {
 		r.current = next
-		close(r.changed)
-		r.changed = make(chan struct{})
+		r.changed.Fire()
 	}
 	r.mu.Unlock()
 	if (next == Primary) != (previous == Primary) && !r.cfg.Mode.IsSecondary() {

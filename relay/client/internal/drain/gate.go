@@ -7,6 +7,8 @@ package drain
 import (
 	"context"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Work is what a client waits for when it shuts down, in that order.
@@ -22,8 +24,8 @@ type Gate struct {
 	mu      sync.Mutex
 	running int
 	closed  bool
-	closing event
-	idle    event
+	closing chans.Event
+	idle    chans.Event
 }
 
 // Enter reports whether an operation may begin. If so, the caller calls Leave when it has ended.
@@ -43,7 +45,7 @@ func (g *Gate) Leave() {
 	defer g.mu.Unlock()
 	g.running--
 	if g.running == 0 {
-		g.idle.fire()
+		g.idle.Fire()
 	}
 }
 
@@ -59,56 +61,29 @@ func (g *Gate) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
-	g.closing.fire()
+	g.closing.Fire()
 }
 
 // Closed returns a channel that is closed when the Gate is.
 func (g *Gate) Closed() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.closing.await(g.closed)
+	return when(&g.closing, g.closed)
 }
 
 // Wait returns nil when no operation is running, or else ctx.Err().
 func (g *Gate) Wait(ctx context.Context) error {
 	g.mu.Lock()
-	idle := g.idle.await(g.running == 0)
+	idle := when(&g.idle, g.running == 0)
 	g.mu.Unlock()
-	return wait(ctx, idle)
+	return chans.Await(ctx, idle)
 }
 
-// An event wakes those who wait for a condition. It is guarded by the lock of that condition.
-type event struct{ waiting chan struct{} }
-
-// await returns a channel that the next call of fire closes, or a closed one if the condition already holds.
-func (e *event) await(holds bool) <-chan struct{} {
-	if e.waiting == nil {
-		e.waiting = make(chan struct{})
-	}
-	c := e.waiting
+// when returns a channel that the event closes, or a closed one if the condition already holds.
+func when(e *chans.Event, holds bool) <-chan struct{} {
+	c := e.Next()
 	if holds {
-		e.fire()
+		e.Fire()
 	}
 	return c
-}
-
-func (e *event) fire() {
-	if e.waiting != nil {
-		close(e.waiting)
-		e.waiting = nil
-	}
-}
-
-// wait returns nil if c is closed, even if ctx is done too.
-func wait(ctx context.Context, c <-chan struct{}) error {
-	select {
-	case <-c:
-	case <-ctx.Done():
-	}
-	select {
-	case <-c:
-		return nil
-	default:
-		return ctx.Err()
-	}
 }

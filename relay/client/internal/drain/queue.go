@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // A Queue lists the letters, publications and log entries that the relay has not accepted yet.
@@ -13,7 +15,7 @@ type Queue struct {
 	items    list.List // of *Item, oldest first
 	failures Failures
 	closed   bool
-	changed  event // an item has ended, or a Block has changed
+	changed  chans.Event // an item has ended, or a Block has changed
 }
 
 // A Kind says whether a call waits for a message, and what happens to the message if the client ends first.
@@ -78,7 +80,7 @@ func (q *Queue) Done(item *Item, err error) {
 	}
 	q.items.Remove(item.element)
 	item.element = nil
-	q.changed.fire()
+	q.changed.Fire()
 }
 
 // SetBlock records the refusal because of which the messages that share b are waiting. A nil refusal means that there
@@ -87,7 +89,7 @@ func (q *Queue) SetBlock(b *Block, refusal error, stalled bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	*b = Block{refusal: refusal, stalled: stalled}
-	q.changed.fire()
+	q.changed.Fire()
 }
 
 // Wait waits until the items that were added before the call have ended or stalled, and reports the stalled items. It
@@ -129,9 +131,9 @@ func (q *Queue) waitWhile(ctx context.Context, isWorthWaiting func(*Item) bool) 
 	for slices.ContainsFunc(items, isWorthWaiting) {
 		for _, item := range items {
 			for !hasEnded(item) && isWorthWaiting(item) {
-				changed := q.changed.await(false)
+				changed := q.changed.Next()
 				q.mu.Unlock()
-				err := wait(ctx, changed)
+				err := chans.Await(ctx, changed)
 				q.mu.Lock()
 				if err != nil {
 					return nil, err

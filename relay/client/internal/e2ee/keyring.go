@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
@@ -101,8 +102,8 @@ type Keyring struct {
 	derived   []ownCard // ordered by serial
 	reissued  *ownCard  // a derived card with a higher serial (see reissue), or nil
 	open      []*crypto.OpenKey
-	renewed   chan struct{} // closed when the current card changes
-	published *crypto.Card  // the latest card that the relay has accepted, or nil
+	renewed   chans.Event  // renewed fires when the current card changes.
+	published *crypto.Card // the latest card that the relay has accepted, or nil
 
 	former map[crypto.KeyID][]*crypto.OpenKey // see AddFormer
 
@@ -123,7 +124,7 @@ func NewKeyring(
 	r := &Keyring{
 		identity: id, identityKey: identityKey, stored: stored, issuing: issuing, logger: logger, now: now,
 		wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
-		open: []*crypto.OpenKey{identityKey}, renewed: make(chan struct{}), neededAt: make(map[crypto.KeyID]time.Time),
+		open: []*crypto.OpenKey{identityKey}, neededAt: make(map[crypto.KeyID]time.Time),
 		former: make(map[crypto.KeyID][]*crypto.OpenKey),
 	}
 	if err := r.load(ctx); err != nil {
@@ -151,7 +152,7 @@ func (r *Keyring) markReturn(ctx context.Context) error {
 func (r *Keyring) Current() (*crypto.Card, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newest(), r.renewed
+	return r.newest(), r.renewed.Next()
 }
 
 // Issue makes sure that the current card is fit to be published. Only RandomOnDemand needs that.
@@ -173,10 +174,7 @@ func (r *Keyring) Published(card *crypto.Card) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.published = card
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	chans.Signal(r.wake)
 }
 
 // Supersede makes sure that the current card is either theirs, which the relay holds, or a newer
@@ -401,8 +399,7 @@ func (r *Keyring) update(change func()) {
 	}
 	r.open = open
 	if r.newest() != before {
-		close(r.renewed)
-		r.renewed = make(chan struct{})
+		r.renewed.Fire()
 	}
 }
 

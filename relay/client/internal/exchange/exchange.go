@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/unsupported"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
@@ -136,13 +137,13 @@ func (c *Conn) Deliver(f *frame.Brep) {
 // A Table holds a client's current Conn. It is safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex
-	conn    *Conn         // conn is the latest connection, which may have ended.
-	err     error         // err is the reason why the client has ended.
-	changed chan struct{} // changed is closed and replaced when conn or err is set.
+	conn    *Conn       // conn is the latest connection, which may have ended.
+	err     error       // err is the reason why the client has ended.
+	changed chans.Event // changed fires when conn or err is set.
 }
 
 // NewTable returns a Table without a connection.
-func NewTable() *Table { return &Table{changed: make(chan struct{})} }
+func NewTable() *Table { return &Table{} }
 
 // Connect makes conn the current connection.
 func (t *Table) Connect(conn *Conn) { t.update(func() { t.conn = conn }) }
@@ -154,8 +155,7 @@ func (t *Table) update(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f()
-	close(t.changed)
-	t.changed = make(chan struct{})
+	t.changed.Fire()
 }
 
 // Current returns the connection, or nil if there is none.
@@ -172,7 +172,7 @@ func (t *Table) Current() *Conn {
 func (t *Table) Await(ctx context.Context) (*Conn, error) {
 	for ctx.Err() == nil {
 		t.mu.Lock()
-		conn, err, changed := t.conn, t.err, t.changed
+		conn, err, changed := t.conn, t.err, t.changed.Next()
 		t.mu.Unlock()
 		switch {
 		case err != nil:

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/groups"
@@ -92,10 +93,7 @@ func (q *invitationQueue) wait() time.Duration {
 }
 
 func (q *invitationQueue) wake() {
-	select {
-	case q.woken <- struct{}{}:
-	default:
-	}
+	chans.Signal(q.woken)
 }
 
 // postpone reports whether the allowance is used up, and in that case remembers an invitation for later. It goes

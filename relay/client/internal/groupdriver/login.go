@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -114,10 +115,7 @@ func (l Login) lookForReturns() {
 // Promoted is called when a standby session gets the primary role. The groups are listed again, because the device that
 // had the role may have left invitations unanswered.
 func (l Login) Promoted() {
-	select {
-	case l.driver.promoted <- struct{}{}:
-	default:
-	}
+	chans.Signal(l.driver.promoted)
 }
 
 // repeatList serves Driver.listAgainSoon and Promoted until the connection ends.

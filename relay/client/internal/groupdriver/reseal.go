@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -94,10 +95,7 @@ func (r *resealer) markDue(n Name) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.due[n] = true
-	select {
-	case r.woken <- struct{}{}:
-	default:
-	}
+	chans.Signal(r.woken)
 }
 
 // unsealed returns those who have no frame for a lasting card, in a group that the client can change.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
@@ -32,8 +33,5 @@ func (d *Driver) listAgainAfter(err error) {
 }
 
 func (d *Driver) listAgainSoon() {
-	select {
-	case d.listAgain <- struct{}{}:
-	default:
-	}
+	chans.Signal(d.listAgain)
 }

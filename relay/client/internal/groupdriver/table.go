@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -83,13 +84,13 @@ type Table struct {
 	mu      sync.Mutex
 	all     map[Name]*View
 	current map[Name]bool // see Names
-	changed chan struct{} // closed and replaced when a State changes, or the relay reports a removal, a return or a move
+	changed chans.Event   // changed fires when a State changes, or the relay reports a removal, a return or a move.
 }
 
 func newTable(cfg *Config) *Table {
 	return &Table{
 		Self: cfg.Identity.Public(), Now: cfg.Now, subs: cfg.Subscriptions, barred: cfg.Barred,
-		all: make(map[Name]*View), current: make(map[Name]bool), changed: make(chan struct{}),
+		all: make(map[Name]*View), current: make(map[Name]bool),
 	}
 }
 
@@ -97,7 +98,7 @@ func newTable(cfg *Config) *Table {
 func (t *Table) Watch(n Name) (*View, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return cmp.Or(t.all[n], unknownGroup), t.changed
+	return cmp.Or(t.all[n], unknownGroup), t.changed.Next()
 }
 
 // Get returns a group, whose State is nil if it is unknown.
@@ -161,8 +162,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 		t.current[n] = true
 	}
 	if s != old.State || removalChanged || v.Membership != old.Membership || (v.Moved == nil) != (old.Moved == nil) {
-		close(t.changed)
-		t.changed = make(chan struct{})
+		t.changed.Fire()
 	}
 	t.mu.Unlock()
 	if old.State == nil || s.Latest() != old.Latest() || s.Roster != old.Roster || s.HasKey() != old.HasKey() || removalChanged {
@@ -176,7 +176,7 @@ func (t *Table) show(n Name, s *groups.State, now status) {
 // that have ended, unless they have retained values to clear.
 func (t *Table) Names() ([]Name, <-chan struct{}) {
 	t.mu.Lock()
-	all, changed := slices.Collect(maps.Keys(t.current)), t.changed
+	all, changed := slices.Collect(maps.Keys(t.current)), t.changed.Next()
 	t.mu.Unlock()
 	slices.SortFunc(all, compareNames)
 	return all, changed

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/groupdriver"
 	"github.com/sotto-relay/sotto/relay/client/internal/subscription"
 )
@@ -82,9 +83,7 @@ func (k *valueKeeper) awaitRemoval(ctx context.Context, n groupdriver.Name) bool
 		if s.HasEnded() || s.Epoch() > 1 && s.KnowsMembers(k.table.Self) {
 			return !s.HasEnded()
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if chans.Await(ctx, changed) != nil {
 			return false
 		}
 	}

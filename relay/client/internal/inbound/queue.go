@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -57,7 +58,7 @@ type Queue struct {
 	clock    clock
 	paused   bool // see Pause
 	closed   error
-	more     chan struct{} // closed when Take may have something; nil if nobody waits
+	more     chans.Event // more fires when Take may have something.
 
 	tenure    context.Context // see Arrival.Tenure
 	endTenure context.CancelFunc
@@ -143,10 +144,8 @@ func (q *Queue) isFull() bool {
 // AwaitRoom waits until the next frame may be read.
 func (q *Queue) AwaitRoom(ctx context.Context) error {
 	for q.isFull() {
-		select {
-		case <-q.room:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := chans.Await(ctx, q.room); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -161,10 +160,8 @@ func (q *Queue) Take(ctx context.Context, pool *Pool) (*Arrival, error) {
 		if a != nil || err != nil {
 			return a, err
 		}
-		select {
-		case <-more:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := chans.Await(ctx, more); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -183,10 +180,7 @@ func (q *Queue) tryTake(ctx context.Context, pool *Pool) (a *Arrival, more <-cha
 		if a != nil && q.closed != nil { // The client has shut down.
 			return nil, nil, q.closed
 		}
-		if q.more == nil {
-			q.more = make(chan struct{})
-		}
-		return nil, q.more, nil
+		return nil, q.more.Next(), nil
 	}
 	a.Attempt = cmp.Or(a.JobAttempt, a.Attempt+1)
 	a.Late = !a.Deadline.IsZero() && IsLate(a.Deadline, q.clock.now())
@@ -230,17 +224,11 @@ func (q *Queue) Release(pool *Pool, a *Arrival) {
 // wake makes those who wait for letters look again.
 func (q *Queue) wake() {
 	q.ahead.starved = false
-	if q.more != nil {
-		close(q.more)
-		q.more = nil
-	}
+	q.more.Fire()
 }
 
 func (q *Queue) signalRoom() {
-	select {
-	case q.room <- struct{}{}:
-	default:
-	}
+	chans.Signal(q.room)
 }
 
 // Consume records that a letter has been read, and acknowledges it. If the present session has not brought it again yet,

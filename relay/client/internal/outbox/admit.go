@@ -87,7 +87,7 @@ func (o *Outbox) findObstacle(a *admission) (*obstacle, error) {
 		}
 	}
 	if !o.pending.fits(m, o.cfg.MaxPending) || !o.makeRoomToKeep(m, a.inHandler) {
-		return &obstacle{changed: o.room.wait(), turns: laneAndOutbox}, nil
+		return &obstacle{changed: o.room.Next(), turns: laneAndOutbox}, nil
 	}
 	return nil, nil
 }
@@ -103,7 +103,7 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 	case setback.stalled:
 		return nil, setback.err
 	case setback.lacksRoom():
-		return &obstacle{changed: l.changed.wait(), turns: laneOnly, noRoom: setback.err}, nil
+		return &obstacle{changed: l.changed.Next(), turns: laneOnly, noRoom: setback.err}, nil
 	case l.key.class != letters:
 		return nil, nil
 	}
@@ -116,14 +116,14 @@ func (o *Outbox) findObstacleInLane(l *lane, a *admission) (*obstacle, error) {
 	case time.Now().Before(until):
 		together, singly := l.backlog.limits(o.quota)
 		if !unread.fits(m, singly) {
-			return &obstacle{changed: l.changed.wait(), turns: laneOnly, until: until}, nil
+			return &obstacle{changed: l.changed.Next(), turns: laneOnly, until: until}, nil
 		}
 		limit = together
 	case o.isConnected && setback.err == nil && l.backlog.load.Messages == 0:
 		limit = unreserved(o.quota) // the first receipt may show that the recipient is connected
 	}
 	if !unread.fits(m, limit) && l.open.Messages > 0 {
-		return &obstacle{changed: l.changed.wait(), turns: laneOnly}, nil
+		return &obstacle{changed: l.changed.Next(), turns: laneOnly}, nil
 	}
 	return nil, nil
 }

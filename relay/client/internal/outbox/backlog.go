@@ -157,7 +157,7 @@ func (o *Outbox) SetQuota(q Load) {
 	defer o.mu.Unlock()
 	o.quota = Load{cmp.Or(max(q.Messages, 0), defaultQuota.Messages), cmp.Or(max(q.Bytes, 0), defaultQuota.Bytes)}
 	for _, l := range o.lanes {
-		l.changed.fire()
+		l.changed.Fire()
 	}
 }
 

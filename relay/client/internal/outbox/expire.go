@@ -38,7 +38,7 @@ func (o *Outbox) Expire() {
 			}
 			e = after
 		}
-		o.room.fire()
+		o.room.Fire()
 		o.expiry = time.Time{}
 		if !next.IsZero() {
 			o.expireAt(next)

@@ -72,7 +72,7 @@ func (o *Outbox) join(a *admission) (blocked *obstacle, handled bool) {
 		o.erase(m)
 		return nil, true
 	case isPending:
-		return &obstacle{changed: first.changed.wait()}, true
+		return &obstacle{changed: first.changed.Next()}, true
 	// The repeat was sealed before the recipient rejected the first message, so it would be rejected too.
 	case first.rejection != nil:
 		o.answer(m, first.rejection)

@@ -186,7 +186,7 @@ func (m *Message) entry() *store.Entry {
 func (o *Outbox) recorded(m *Message, err error) {
 	o.update(func() {
 		m.ready = true
-		m.changed.fire()
+		m.changed.Fire()
 		if m.stage != absent && err != nil {
 			m.reported = true // Enqueue returns the error
 			o.remove(m)

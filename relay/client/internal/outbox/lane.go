@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
@@ -71,7 +72,7 @@ type lane struct {
 	// turn orders the senders that wait for the lane; see waiter. It is nil until a sender has to wait.
 	turn chan struct{}
 	// changed fires when a waiting sender may be able to go on.
-	changed event
+	changed chans.Event
 }
 
 // mustHold reports whether a queued message has to wait in the lane.
@@ -138,7 +139,7 @@ func (o *Outbox) review(l *lane) {
 		o.due = append(o.due, l)
 		o.signal()
 	}
-	l.changed.fire()
+	l.changed.Fire()
 	if l.users == 0 && l.backlog.load.Messages == 0 && !l.backlog.uncounted {
 		delete(o.lanes, l.key)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
 )
 
@@ -34,16 +35,10 @@ type lateWrite struct {
 
 // wait returns the error of the write, or that of ctx. It does not require the lock.
 func (w *lateWrite) wait(ctx context.Context) error {
-	select {
-	case <-w.done:
-	case <-ctx.Done():
+	if err := chans.Await(ctx, w.done); err != nil {
+		return err
 	}
-	select {
-	case <-w.done:
-		return w.err
-	default:
-		return ctx.Err()
-	}
+	return w.err
 }
 
 // isUnwritten reports whether m has a late write that has not finished.
@@ -107,8 +102,8 @@ func (o *Outbox) writeLate(m *Message) {
 		case o.hasReached(m, m.Until):
 			o.report(m, nil)
 		}
-		m.changed.fire()
-		o.room.fire() // now that m has its result, it can be released to make room
+		m.changed.Fire()
+		o.room.Fire() // now that m has its result, it can be released to make room
 	})
 }
 
@@ -169,6 +164,6 @@ func (o *Outbox) Disconnect() {
 	o.isConnected = false
 	o.startAllWrites()
 	for _, l := range o.lanes {
-		l.changed.fire() // offline, no letter waits for its lane's first receipt
+		l.changed.Fire() // offline, no letter waits for its lane's first receipt
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 )
 
@@ -118,7 +119,7 @@ type progress struct {
 	// rejection is set if the recipient has sent a notice that says why it has not read the message.
 	rejection error
 	// changed fires when the message is recorded, is held, gets a receipt or ends.
-	changed event
+	changed chans.Event
 }
 
 // Settled returns a channel that is closed when an enqueued message has a result.

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/relay/client/internal/drain"
 	"github.com/sotto-relay/sotto/relay/client/internal/store"
@@ -104,7 +105,7 @@ type Outbox struct {
 	// These loads count the messages in each stage. pending counts both the queued messages and those in flight.
 	pending, inFlight, held, kept Load
 	// room fires when one of these loads has shrunk.
-	room event
+	room chans.Event
 
 	lanes map[laneKey]*lane
 	// due lists the lanes that may have a held message to send.

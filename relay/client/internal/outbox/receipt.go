@@ -30,7 +30,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 	m.safe = m.safe || s == Read || s == Stored && o.durable
 	m.onTrial = false
 	m.quietAt = time.Time{}
-	m.changed.fire()
+	m.changed.Fire()
 	o.cfg.Queue.Done(m.item, nil)
 
 	if m.stage == inFlight {
@@ -54,7 +54,7 @@ func (o *Outbox) confirm(m *Message, s Status) {
 		m.quietAt = time.Now().Add(QuietTime)
 		o.expireAt(m.quietAt)
 	}
-	o.room.fire() // m may now be released to make room
+	o.room.Fire() // m may now be released to make room
 }
 
 // hasReached reports whether m has had the receipt that a sender wants. If a relay reports Handed for a letter that

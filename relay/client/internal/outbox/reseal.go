@@ -82,7 +82,7 @@ func (o *Outbox) Unconfirmed(id [16]byte) <-chan struct{} {
 	if m == nil || !m.isResealed() || m.stage == kept || m.stage == held && m.number != 0 {
 		return nil
 	}
-	return m.changed.wait()
+	return m.changed.Next()
 }
 
 // OriginalOf returns the original of a message to a recipient, or nil.

@@ -28,8 +28,8 @@ func (o *Outbox) setStage(m *Message, next stage) {
 		o.signal()
 	}
 	if next != queued && next != inFlight {
-		m.changed.fire()
-		o.room.fire()
+		m.changed.Fire()
+		o.room.Fire()
 	}
 	o.review(m.lane)
 }

@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Next waits for the next message to send on the current connection.
@@ -11,20 +13,15 @@ func (o *Outbox) Next(ctx context.Context) (*Message, error) {
 		if m := o.pop(); m != nil {
 			return m, nil
 		}
-		select {
-		case <-o.work:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := chans.Await(ctx, o.work); err != nil {
+			return nil, err
 		}
 	}
 }
 
 // signal wakes Next.
 func (o *Outbox) signal() {
-	select {
-	case o.work <- struct{}{}:
-	default:
-	}
+	chans.Signal(o.work)
 }
 
 func (o *Outbox) pop() *Message {
@@ -118,7 +115,7 @@ func (o *Outbox) Rewind(durable bool) {
 	for _, l := range o.lanes {
 		l.backlog.readAt = time.Time{} // receipts may have been lost; the next letter's receipt updates this
 		l.setback.since = time.Now()   // time offline does not count
-		l.changed.fire()
+		l.changed.Fire()
 	}
 	o.budget = newWaitBudget()
 	o.share = share{}

@@ -6,24 +6,6 @@ import (
 	"time"
 )
 
-// An event wakes the goroutines that wait for a change. It is guarded by Outbox.mu.
-type event struct{ waiting chan struct{} }
-
-// wait returns a channel that the next call of fire closes.
-func (e *event) wait() <-chan struct{} {
-	if e.waiting == nil {
-		e.waiting = make(chan struct{})
-	}
-	return e.waiting
-}
-
-func (e *event) fire() {
-	if e.waiting != nil {
-		close(e.waiting)
-		e.waiting = nil
-	}
-}
-
 // An obstacle is what a sender has to wait for.
 type obstacle struct {
 	changed <-chan struct{}
@@ -231,9 +213,9 @@ func (o *Outbox) obstacleOf(m *Message, inHandler bool) (blocked *obstacle, isHe
 	case m.best > Queued, m.reported, m.stage == absent:
 		return nil, false
 	case m.stage != held || !inHandler:
-		return &obstacle{changed: m.changed.wait()}, m.stage == held
+		return &obstacle{changed: m.changed.Next()}, m.stage == held
 	case m.lane.setback.lacksRoom():
-		return &obstacle{changed: m.lane.changed.wait(), noRoom: m.lane.setback.err}, true
+		return &obstacle{changed: m.lane.changed.Next(), noRoom: m.lane.setback.err}, true
 	}
-	return &obstacle{changed: m.lane.changed.wait()}, true
+	return &obstacle{changed: m.lane.changed.Next()}, true
 }

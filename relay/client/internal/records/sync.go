@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
@@ -21,10 +22,7 @@ const syncPause = 100 * time.Millisecond
 // Notice takes the relay's notice that a record has changed. It does not block.
 func (t *Table) Notice() {
 	t.stale.Store(true)
-	select {
-	case t.noticed <- struct{}{}:
-	default:
-	}
+	chans.Signal(t.noticed)
 }
 
 // Run keeps the copies current from the table's first use until the client ends.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/recordwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/exchange"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
@@ -63,7 +64,7 @@ type Table struct {
 	mu      sync.Mutex
 	merges  map[string]Merge
 	copies  map[recordwire.ID]*record
-	changed chan struct{} // closed and replaced when a copy changes
+	changed chans.Event // changed fires when a copy changes.
 }
 
 // Open reads the device's copies.
@@ -74,7 +75,7 @@ func Open(ctx context.Context, cfg Config) (*Table, error) {
 	}
 	t := &Table{
 		cfg: cfg, sealer: sealer{identity: cfg.Identity, vault: vault, now: cfg.Now},
-		used: make(chan struct{}), noticed: make(chan struct{}, 1), turn: make(chan struct{}, 1), changed: make(chan struct{}),
+		used: make(chan struct{}), noticed: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		slots: make(map[recordwire.ID]slot), refused: make(map[recordwire.ID]bool),
 		merges: make(map[string]Merge), copies: make(map[recordwire.ID]*record),
 	}
@@ -112,7 +113,7 @@ func (t *Table) Watch(prefix string) (map[string][]byte, <-chan struct{}) {
 			found[r.name] = r.data
 		}
 	}
-	return found, t.changed
+	return found, t.changed.Next()
 }
 
 // Read returns a record's data after a Sync, or nil if it has none.
@@ -250,8 +251,7 @@ func (t *Table) keep(r *record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.copies[r.id] = r
-	close(t.changed)
-	t.changed = make(chan struct{})
+	t.changed.Fire()
 }
 
 // forget drops the copy of a deleted record. The caller holds the turn.

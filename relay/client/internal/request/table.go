@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
@@ -170,10 +171,7 @@ func (t *Table) add(body []byte, resend bool, done Callback) (*Call, error) {
 }
 
 func (t *Table) signal() {
-	select {
-	case t.work <- struct{}{}:
-	default:
-	}
+	chans.Signal(t.work)
 }
 
 // Connect starts a connection, and queues the unanswered requests in their original order.
@@ -221,10 +219,8 @@ func (t *Table) Next(ctx context.Context) (*Call, error) {
 		if c := t.pop(); c != nil {
 			return c, nil
 		}
-		select {
-		case <-t.work:
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := chans.Await(ctx, t.work); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
 
@@ -134,9 +135,7 @@ func (a *Appends) Discard(number uint64) (isGone func(context.Context) bool) {
 	}
 	tried := a.journal.Erase(number)
 	return func(ctx context.Context) bool {
-		select {
-		case <-tried:
-		case <-ctx.Done():
+		if chans.Await(ctx, tried) != nil {
 			return false
 		}
 		_, isStored, err := a.journal.bucket.state.Get(ctx, a.journal.bucket.name, numberKey(number))

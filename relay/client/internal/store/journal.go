@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 )
 
@@ -148,10 +149,7 @@ func (j *Journal) Erase(numbers ...uint64) (tried <-chan struct{}) {
 			j.stale = append(j.stale, key)
 		}
 	}
-	select {
-	case j.hurry <- struct{}{}:
-	default:
-	}
+	chans.Signal(j.hurry)
 	if j.tried == nil {
 		j.tried = make(chan struct{})
 	}
@@ -221,10 +219,7 @@ func (j *Journal) eraseStale() {
 			j.stale = nil
 			j.outdated = nil
 		}
-		select {
-		case <-j.hurry:
-		default:
-		}
+		chans.Poll(j.hurry)
 		keys := takeBatch(&j.stale)
 		outdated := j.outdated
 		j.outdated = nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -179,7 +180,7 @@ func (f *Feed) add(b *arrival) {
 	for len(f.queue) > f.maxQueued || f.bytes > feedBytes {
 		f.dropOldest()
 	}
-	signal(f.more)
+	chans.Signal(f.more)
 }
 
 func feedSize(b *arrival) int {
@@ -248,7 +249,7 @@ func (f *Feed) pop() (b *arrival, ok bool, err error) {
 	}
 	f.verifyAhead()
 	if len(f.queue)+len(f.late.held) > 0 {
-		signal(f.more) // Wake another goroutine that may be waiting.
+		chans.Signal(f.more) // Wake another goroutine that may be waiting.
 	}
 	return b, true, nil
 }
@@ -335,11 +336,4 @@ func (f *Feed) Err() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.err
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -1,6 +1,9 @@
 package subscription
 
-import "github.com/sotto-relay/sotto/internal/retry"
+import (
+	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/retry"
+)
 
 // restoreLater takes the relay's answer for a feed, and reports whether it is a temporary failure after which the
 // feed is requested again. The failure of a new feed goes to the caller of Subscribe instead.
@@ -11,12 +14,10 @@ func (s *Set) restoreLater(f *Feed, err error) bool {
 		f.outage = retry.Outage{}
 		return false
 	}
-	select {
-	case <-f.settled:
+	if chans.Poll(f.settled) {
 		return s.requests.RetryLater(&f.outage, err, func() { s.restore(f) })
-	default:
-		return false
 	}
+	return false
 }
 
 func (s *Set) restore(f *Feed) {

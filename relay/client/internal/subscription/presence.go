@@ -10,6 +10,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 const (
@@ -71,7 +72,7 @@ func (s *presenceSet) next() (p Presence, ok bool) {
 		return p, false
 	}
 	if p, s.unread = s.unread[0], s.unread[1:]; len(s.unread) > 0 {
-		signal(s.changed) // Wake another goroutine that may be waiting.
+		chans.Signal(s.changed) // Wake another goroutine that may be waiting.
 	}
 	return p, true
 }
@@ -147,5 +148,5 @@ func (s *presenceSet) report(p Presence) {
 		}
 	}
 	s.unread = append(s.unread, p)
-	signal(s.changed)
+	chans.Signal(s.changed)
 }

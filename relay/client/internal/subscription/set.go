@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/pubsub"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -301,7 +302,7 @@ func (s *Set) Rename() {
 		} else if to, err := f.currentKey(); err == nil && to != f.key {
 			s.move(f, to)
 		}
-		signal(f.more)
+		chans.Signal(f.more)
 	}
 	for _, f := range sealed { // Former names come after all current ones, in case the relay allows no more.
 		if f.Err() == nil {
@@ -316,7 +317,7 @@ func (s *Set) Wake() {
 	defer s.mu.Unlock()
 	for _, feeds := range s.feeds {
 		for _, f := range feeds {
-			signal(f.more)
+			chans.Signal(f.more)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package transfer
 import (
 	"sync"
 
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
@@ -52,7 +53,7 @@ func (f *feedback) update(c *filepart.Control) {
 		f.have, f.rewind = have, true
 		f.rewinds++
 	}
-	signal(f.changed)
+	chans.Signal(f.changed)
 }
 
 // A position is the receiver's state in a transfer.

@@ -3,6 +3,8 @@ package transfer
 import (
 	"context"
 	"sync"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // Limits of a jobQueue. They exceed what a relay's delivery window of 256 messages and 8 MiB
@@ -44,7 +46,7 @@ func (q *jobQueue) post(bytes int, run func()) {
 	defer q.mu.Unlock()
 	q.jobs = append(q.jobs, job{bytes, run})
 	q.bytes += bytes
-	signal(q.ready)
+	chans.Signal(q.ready)
 }
 
 // runNext runs the oldest job without holding the lock, and reports whether there was one.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/filepart"
 )
 
@@ -120,6 +121,6 @@ func (s *sender) reconnected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.active {
-		signal(f.reconnected)
+		chans.Signal(f.reconnected)
 	}
 }

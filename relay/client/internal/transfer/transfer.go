@@ -240,11 +240,3 @@ func isTemporary(refusal frame.Code) bool {
 func isFull(refusal frame.Code) bool {
 	return refusal == frame.CodeQuota || refusal == frame.CodeInboxFull || refusal == frame.CodeStorageFull
 }
-
-// signal leaves a token in a channel of capacity one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/chans"
 )
 
 // A writer brings lines to one sink. The log's mu guards running. The fields after it belong
@@ -33,10 +35,8 @@ func (w *writer) run() {
 
 // rest waits for the next try, or returns false if there is to be none.
 func (w *writer) rest() bool {
-	select {
-	case <-w.log.closing:
+	if chans.Poll(w.log.closing) {
 		return false
-	default:
 	}
 	timer := time.NewTimer(pause)
 	defer timer.Stop()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/budget"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/host"
 )
@@ -102,10 +103,8 @@ func (a *readAhead) readLoaded(ctx context.Context, file fileframe.ID, offset in
 	if g == nil {
 		return false, nil
 	}
-	select {
-	case <-g.done:
-	case <-ctx.Done():
-		return false, ctx.Err()
+	if err := chans.Await(ctx, g.done); err != nil {
+		return false, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
