@@ -10,8 +10,9 @@ import (
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 )
 
-// FindDamagedFiles is like [CheckFiles], but calls found for each damaged file, with the id that [Admin.EraseFiles]
-// takes. A file also counts as damaged if one of its segments cannot be listed or opened.
+// FindDamagedFiles counts the stored files that have all of their segments with the right sizes, in the stores of a relay that
+// is not running. It calls found for each other file, with the id that [Admin.EraseFiles] takes. A file also counts as damaged if
+// one of its segments cannot be listed or opened. Only a file's readers can verify its bytes.
 func FindDamagedFiles(
 	ctx context.Context, state inbox.State, files blob.Store, found func(id string, cause error),
 ) (whole int, err error) {

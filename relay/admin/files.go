@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sotto-relay/sotto/blob"
-	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/relay/internal/filestore"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -71,12 +69,6 @@ func (a *Admin) Files(ctx context.Context, n int) (FileList, error) {
 		err = list.addUploaders(ctx, keeper, n)
 	}
 	return list, err
-}
-
-// CheckFiles counts the stored files that have all of their segments with the right sizes, and those that do not,
-// in the stores of a relay that is not running. Only a file's readers can verify its bytes.
-func CheckFiles(ctx context.Context, state inbox.State, files blob.Store) (whole, damaged int, err error) {
-	return filestore.Check(ctx, state, files)
 }
 
 // ErasedFiles is the result of [Admin.EraseFiles] and [Admin.EraseUploads].

@@ -9,33 +9,34 @@ import (
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 )
 
-// Check counts the complete files whose segments are all in the store with the right sizes, and the others.
-func Check(ctx context.Context, state inbox.State, store blob.Store) (whole, damaged int, err error) {
-	whole, err = checkEach(ctx, state, store, checkStored, func(_ fileframe.ID, cause error) error {
-		if cause != errRecord && cause != errNoUpload {
-			return cause
-		}
-		damaged++
-		return nil
-	})
-	return whole, damaged, err
-}
-
 var errIncomplete = errors.New("a part is missing or has the wrong size")
 
-// FindDamaged is like Check, but also reads from each segment, and calls found for each damaged file. A failure of
-// the blob store counts as damage to the file that was being checked.
-func FindDamaged(ctx context.Context, state inbox.State, store blob.Store, found func(fileframe.ID, error)) (int, error) {
-	return checkEach(ctx, state, store, checkReadable, func(id fileframe.ID, cause error) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
+// FindDamaged counts the complete files that can be read, and calls found for each of the others. A failure of the blob
+// store counts as damage to the file that was being checked.
+func FindDamaged(ctx context.Context, state inbox.State, store blob.Store, found func(fileframe.ID, error)) (whole int, err error) {
+	for item, err := range state.Range(ctx, recordBucket, "") {
+		if err != nil {
+			return 0, err
 		}
-		if cause == errNoUpload {
-			cause = errIncomplete
+		id, r, err := decodeItem(item)
+		if err == nil && !r.is(complete) {
+			continue
 		}
-		found(id, cause)
-		return nil
-	})
+		if err == nil {
+			err = checkReadable(ctx, store, id, r)
+		}
+		switch {
+		case err == nil:
+			whole++
+		case ctx.Err() != nil:
+			return 0, ctx.Err()
+		case err == errNoUpload:
+			found(id, errIncomplete)
+		default:
+			found(id, err)
+		}
+	}
+	return whole, nil
 }
 
 // CountDamaged counts the files that FindDamaged would report. The stores may be in use.
@@ -47,32 +48,6 @@ func (k *Keeper) CountDamaged(ctx context.Context) (damaged int, err error) {
 		}
 	})
 	return damaged, err
-}
-
-type fileCheck func(context.Context, blob.Store, fileframe.ID, record) error
-
-// checkEach counts the complete files that pass a check. It calls failed for the others, and stops if that returns an error.
-func checkEach(
-	ctx context.Context, state inbox.State, store blob.Store, check fileCheck, failed func(fileframe.ID, error) error,
-) (whole int, err error) {
-	for item, err := range state.Range(ctx, recordBucket, "") {
-		if err != nil {
-			return 0, err
-		}
-		id, r, err := decodeItem(item)
-		if err == nil && !r.is(complete) {
-			continue
-		}
-		if err == nil {
-			err = check(ctx, store, id, r)
-		}
-		if err == nil {
-			whole++
-		} else if err := failed(id, err); err != nil {
-			return 0, err
-		}
-	}
-	return whole, nil
 }
 
 // checkReadable is like checkStored, and then reads the first byte of each segment. Reading all bytes would make a
