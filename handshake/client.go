@@ -72,7 +72,8 @@ func (c *Client) Receive(f *frame.Brep) (reply *frame.Brep, err error) {
 		c.hasToken = err != nil
 		return reply, err
 	case c.exchange != nil:
-		return nil, c.receiveConfirm(f)
+		c.relay, err = confirmedRelay(c.exchange, f, c.cfg.Expect)
+		return nil, err
 	default:
 		return c.receiveChallenge(f)
 	}
@@ -125,16 +126,11 @@ func (c *Client) receiveConfirmV1(f *frame.Brep) error {
 	return nil
 }
 
-func (c *Client) receiveConfirm(f *frame.Brep) error {
-	features, err := c.exchange.openConfirm(f)
+// confirmedRelay returns the relay that has sent the confirmation f. expect is the key that it had to have, or nil.
+func confirmedRelay(x *exchange, f *frame.Brep, expect *crypto.PublicKey) (*Relay, error) {
+	features, err := x.openConfirm(f)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c.relay = &Relay{
-		Key:          c.exchange.relay,
-		Version:      2,
-		Features:     features,
-		FirstContact: c.cfg.Expect == nil,
-	}
-	return nil
+	return &Relay{Key: x.relay, Version: 2, Features: features, FirstContact: expect == nil}, nil
 }

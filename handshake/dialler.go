@@ -60,7 +60,8 @@ func (d *Dialler) Receive(f *frame.Brep) (reply *frame.Brep, err error) {
 	}
 	switch {
 	case d.verified:
-		return nil, d.receiveConfirm(f)
+		d.relay, err = confirmedRelay(d.exchange, f, d.cfg.Expect)
+		return nil, err
 	case d.exchange != nil:
 		return d.receiveAnswer(f)
 	default:
@@ -107,18 +108,4 @@ func (d *Dialler) receiveAnswer(f *frame.Brep) (*frame.Brep, error) {
 	}
 	d.verified = true
 	return x.confirm(d.cfg.Identity, d.cfg.Features), nil
-}
-
-func (d *Dialler) receiveConfirm(f *frame.Brep) error {
-	features, err := d.exchange.openConfirm(f)
-	if err != nil {
-		return err
-	}
-	d.relay = &Relay{
-		Key:          d.exchange.relay,
-		Version:      2,
-		Features:     features,
-		FirstContact: d.cfg.Expect == nil,
-	}
-	return nil
 }
