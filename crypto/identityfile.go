@@ -9,10 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
@@ -177,28 +177,12 @@ func createExclusive(path string, text []byte) (err error) {
 		err = os.Link(tmp.Name(), path)
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = files.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("identity file %s: %w", path, err)
 	}
 	return nil
-}
-
-// syncDir makes a new name in dir durable. Windows neither needs nor offers it.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if cerr := d.Close(); err == nil {
-		err = cerr
-	}
-	return err
 }
 
 // text returns what stands in the file of an identity.
