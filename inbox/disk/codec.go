@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // What is in Pebble. Integers are big-endian; every value ends with a CRC-32C of
@@ -151,16 +152,19 @@ func (h *header) append(b []byte) []byte {
 // parseEntry parses the body of an entry. data is the rest of it, nil when it is
 // external.
 func parseEntry(body []byte) (h header, data []byte, err error) {
-	r := reader{b: body}
-	h.kind, h.form, h.flags = r.byte(), r.byte(), r.byte()
-	copy(h.id[:], r.take(len(h.id)))
+	r := newReader(body)
+	h.kind, h.form, h.flags = r.Uint8(), r.Uint8(), r.Uint8()
+	copy(h.id[:], r.Next(len(h.id)))
 	h.to, h.from = r.address(), r.address()
 	h.stored, h.expires = r.stamp(), r.stamp()
-	h.size = int(r.uint32())
+	h.size = int(r.Uint32())
 	if h.kind&external == 0 {
-		data = r.take(h.size)
+		if len(r.Rest) != h.size {
+			return h, nil, errDamaged
+		}
+		data, r.Rest = r.Rest, nil
 	}
-	if r.short || len(r.b) > 0 || h.size < 0 || h.kind&^(external|counted) != 0 {
+	if r.Failed || len(r.Rest) > 0 || h.size < 0 || h.kind&^(external|counted) != 0 {
 		return h, nil, errDamaged
 	}
 	return h, data, nil
@@ -204,53 +208,14 @@ func (s stamp) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(s.sec)), s.nsec)
 }
 
-// A reader takes values off b. Past its end it returns zeros, and is short.
-type reader struct {
-	b     []byte
-	short bool
-}
+// A reader takes the fields of a record or a key.
+type reader struct{ fields.Reader }
 
-func (r *reader) take(n int) []byte {
-	if n < 0 || n > len(r.b) { // on 32 bits, a damaged length can be negative
-		r.b, r.short = nil, true
-		return nil
-	}
-	b := r.b[:n]
-	r.b = r.b[n:]
-	return b
-}
-
-func (r *reader) byte() (v byte) {
-	if b := r.take(1); b != nil {
-		v = b[0]
-	}
-	return v
-}
-
-func (r *reader) uint16() (v uint16) {
-	if b := r.take(2); b != nil {
-		v = binary.BigEndian.Uint16(b)
-	}
-	return v
-}
-
-func (r *reader) uint32() (v uint32) {
-	if b := r.take(4); b != nil {
-		v = binary.BigEndian.Uint32(b)
-	}
-	return v
-}
-
-func (r *reader) uint64() (v uint64) {
-	if b := r.take(8); b != nil {
-		v = binary.BigEndian.Uint64(b)
-	}
-	return v
-}
+func newReader(b []byte) reader { return reader{fields.Reader{Rest: b}} }
 
 func (r *reader) address() inbox.Address {
-	realm := inbox.Realm(r.byte())
-	return inbox.Address{Realm: realm, Name: string(r.take(int(r.uint16())))}
+	realm := inbox.Realm(r.Uint8())
+	return inbox.Address{Realm: realm, Name: string(r.Next(int(r.Uint16())))}
 }
 
-func (r *reader) stamp() stamp { return stamp{int64(r.uint64()), r.uint32()} }
+func (r *reader) stamp() stamp { return stamp{int64(r.Uint64()), r.Uint32()} }

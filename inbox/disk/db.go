@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
@@ -67,9 +68,9 @@ func (o *Options) withDefaults() Options {
 	if o != nil {
 		r = *o
 	}
-	def(&r.MaxBytes, 64<<30)
-	def(&r.MaxMessages, int(memlimit.Share(4*640, 4_000_000))) // an entry takes up to 640 bytes of index
-	def(&r.CacheBytes, memlimit.Share(16, 32<<20))
+	defaults.Fill(&r.MaxBytes, 64<<30)
+	defaults.Fill(&r.MaxMessages, int(memlimit.Share(4*640, 4_000_000))) // an entry takes up to 640 bytes of index
+	defaults.Fill(&r.CacheBytes, memlimit.Share(16, 32<<20))
 	if r.Logger == nil {
 		r.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -77,12 +78,6 @@ func (o *Options) withDefaults() Options {
 		r.FS = vfs.Default
 	}
 	return r
-}
-
-func def[T int | int64](v *T, d T) {
-	if *v <= 0 {
-		*v = d
-	}
 }
 
 // A DB is an open store. It is safe for concurrent use.

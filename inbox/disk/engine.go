@@ -14,6 +14,7 @@ import (
 
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/memlimit"
 )
 
@@ -69,7 +70,7 @@ func (e *engine) fitDisk() (logSize uint64) {
 	if u, err := e.o.FS.GetDiskUsage(e.dir); err == nil {
 		total = int64(u.TotalBytes)
 	}
-	def(&e.o.Reserve, min(128<<20, max(1, total/8)))
+	defaults.Fill(&e.o.Reserve, min(128<<20, max(1, total/8)))
 	return uint64(max(1<<20, min(memlimit.Share(32, 32<<20), total/128)))
 }
 

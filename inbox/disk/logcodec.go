@@ -85,12 +85,12 @@ func (h *logHead) append(b []byte) []byte {
 }
 
 func parseLogHead(key, body []byte) (id logID, h logHead, err error) {
-	r := reader{b: body}
-	messages := r.uint64()
-	h.messages, h.bytes, h.cost = int(messages), int64(r.uint64()), int64(r.uint64())
-	h.first, h.last = r.uint64(), r.uint64()
+	r := newReader(body)
+	messages := r.Uint64()
+	h.messages, h.bytes, h.cost = int(messages), int64(r.Uint64()), int64(r.Uint64())
+	h.first, h.last = r.Uint64(), r.Uint64()
 	h.oldest, h.due, h.latest = r.stamp(), r.stamp(), r.stamp()
-	if len(key) != logPrefixSize || r.short || len(r.b) > 0 || messages == 0 || messages > math.MaxInt || h.first > h.last {
+	if len(key) != logPrefixSize || r.Failed || len(r.Rest) > 0 || messages == 0 || messages > math.MaxInt || h.first > h.last {
 		return id, h, errDamaged
 	}
 	return logID(key[1:]), h, nil

@@ -17,7 +17,7 @@ type logExtension struct {
 }
 
 func (e *engine) parseExtension(r *reader) {
-	e.extension.Store(&logExtension{last: r.uint64(), until: r.stamp()})
+	e.extension.Store(&logExtension{last: r.Uint64(), until: r.stamp()})
 }
 
 func (x *logExtension) apply(e *logEntry) {

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // A logView reads a log from Pebble, together with the changes that Pebble does not have yet. It belongs to
@@ -103,7 +104,7 @@ func (v *logView) find(from inbox.Address, id inbox.ID) *logEntry {
 	}
 	var seq uint64
 	if v.messages == 0 || !v.lookup(v.id.idKey(from, id), func(body []byte) error {
-		seq = (&reader{b: body}).uint64()
+		seq = (&fields.Reader{Rest: body}).Uint64()
 		return nil
 	}) {
 		return nil
@@ -267,8 +268,8 @@ func (v *logView) expiredEarly(now stamp, after uint64, take func(logEntry) bool
 	}
 	defer it.Close()
 	for ok := it.First(); ok && v.err == nil; ok = it.Next() {
-		r := reader{b: it.Key()[logPrefixSize:]}
-		expires, seq := r.stamp(), r.uint64()
+		r := newReader(it.Key()[logPrefixSize:])
+		expires, seq := r.stamp(), r.Uint64()
 		if now.before(expires) {
 			return expires
 		}

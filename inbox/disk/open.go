@@ -216,9 +216,9 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 	ceiling := &db.committer.ceiling // a rescued store without a record keeps that of the damaged one
 	var last sum
 	for _, err := range []error{
-		db.meta("id", func(r *reader) { id = r.take(16) }),
+		db.meta("id", func(r *reader) { id = r.Next(16) }),
 		db.meta("time", func(r *reader) { recorded = r.stamp().time() }),
-		db.meta("seq", func(r *reader) { *ceiling = r.uint64() }),
+		db.meta("seq", func(r *reader) { *ceiling = r.Uint64() }),
 		db.meta("sum", last.parse),
 		db.meta(extensionName, db.engine.parseExtension),
 	} {
@@ -271,8 +271,8 @@ func (db *DB) load(m marker, path string, rescued bool) error {
 // meta parses a value if it is there.
 func (db *DB) meta(name string, parse func(*reader)) error {
 	err := db.engine.get(metaKey(name), func(body []byte) error {
-		r := reader{b: bytes.Clone(body)}
-		if parse(&r); r.short {
+		r := newReader(bytes.Clone(body))
+		if parse(&r); r.Failed {
 			return errDamaged
 		}
 		return nil

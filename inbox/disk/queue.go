@@ -59,9 +59,7 @@ func (q *queue) end() {
 	q.wake()
 }
 
-func (q *queue) wake() {
-	chans.Signal(q.signal)
-}
+func (q *queue) wake() { chans.Signal(q.signal) }
 
 // next returns the oldest op. If there is none, over reports whether the queue has ended.
 func (q *queue) next() (o op, over bool) {

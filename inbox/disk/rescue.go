@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // A Rescue describes what [Open] did with a damaged store under Options.Quarantine.
@@ -255,7 +257,7 @@ func (out *rescueWriter) rebuildLogs() error {
 func (out *rescueWriter) removeOrphans() error {
 	slices.Sort(out.external)
 	return out.scan(dataSpace, func(key, _ []byte) error {
-		if _, found := slices.BinarySearch(out.external, (&reader{b: key[1:]}).uint64()); found {
+		if _, found := slices.BinarySearch(out.external, (&fields.Reader{Rest: key[1:]}).Uint64()); found {
 			return nil
 		}
 		return out.group.batch.Delete(key, nil)

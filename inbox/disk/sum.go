@@ -22,7 +22,7 @@ func (s sum) append(b []byte) []byte {
 
 func (s *sum) parse(r *reader) {
 	for _, v := range []*uint64{&s.messages, &s.bytes, &s.values, &s.group, &s.acked} {
-		*v = r.uint64()
+		*v = r.Uint64()
 	}
 }
 
@@ -44,7 +44,7 @@ func (db *DB) lostGroup(path string, last sum) uint64 {
 		if string(k) == string(key) {
 			if body, err := unseal(value, k); err == nil {
 				var s sum
-				s.parse(&reader{b: body})
+				s.parse(new(newReader(body)))
 				lost = max(lost, s.acked)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sotto-relay/sotto/internal/retry"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // A log that was truncated or removed after a crash looks like one that was never written.
@@ -53,5 +54,5 @@ func (w *watermark) write() {
 func readWatermark(fsys vfs.FS, dir string, id []byte) uint64 {
 	value, _ := readFile(fsys, fsys.PathJoin(dir, watermarkName))
 	body, _ := unseal(value, id)
-	return (&reader{b: body}).uint64()
+	return (&fields.Reader{Rest: body}).Uint64()
 }

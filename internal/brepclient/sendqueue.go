@@ -258,13 +258,8 @@ func (q *sendQueue) end(err error) error {
 	if q.err == nil {
 		q.err = err
 	}
-	q.wake()
-	return q.err
-}
-
-// wake makes those who wait for room look again. The caller holds mu.
-func (q *sendQueue) wake() {
 	q.room.Fire()
+	return q.err
 }
 
 // A lingerer is a connection that can wait for its peer to close; see stream.Conn.Linger.
@@ -324,7 +319,7 @@ func (q *sendQueue) take() bool {
 	defer q.mu.Unlock()
 	q.bytes -= len(q.out.buf)
 	if len(q.out.buf) > 0 {
-		q.wake()
+		q.room.Fire()
 	}
 	q.addAcks()
 	if size := len(q.batch.buf); size > 0 {
@@ -357,7 +352,7 @@ func (q *sendQueue) fail(err error) {
 	defer q.mu.Unlock()
 	q.broken, q.batch, q.acks = err, sendBatch{}, nil
 	q.hasAcks = false
-	q.wake()
+	q.room.Fire()
 }
 
 // writeAll writes messages. It fails when the medium takes nothing for

@@ -11,6 +11,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/relay/client/internal/mode"
 	"github.com/sotto-relay/sotto/relay/client/internal/outbox"
@@ -335,13 +336,13 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	orDefault(&c.BackoffMin, 500*time.Millisecond)
-	orDefault(&c.BackoffMax, 30*time.Second)
-	orDefault(&c.PendingMessages, 256)
-	orDefault(&c.PendingBytes, 8<<20)
-	orDefault(&c.KeptMessages, 4096)
-	orDefault(&c.KeptBytes, 64<<20)
-	orDefault(&c.Remembered, 1<<16)
+	defaults.Fill(&c.BackoffMin, 500*time.Millisecond)
+	defaults.Fill(&c.BackoffMax, 30*time.Second)
+	defaults.Fill(&c.PendingMessages, 256)
+	defaults.Fill(&c.PendingBytes, 8<<20)
+	defaults.Fill(&c.KeptMessages, 4096)
+	defaults.Fill(&c.KeptBytes, 64<<20)
+	defaults.Fill(&c.Remembered, 1<<16)
 	c.Trace = c.Trace.withDefaults(c.Logger)
 	return c
 }
@@ -371,10 +372,4 @@ func (c *Config) queuedRetryPolicy() retry.Policy {
 		policy.Timeout = outbox.RetryTime
 	}
 	return policy
-}
-
-func orDefault[T int | int64 | float64 | time.Duration](v *T, d T) {
-	if *v <= 0 {
-		*v = d
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/wire/cause"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/internal/wire/poolwire"
 	"github.com/sotto-relay/sotto/relay/client/internal/connection"
 	"github.com/sotto-relay/sotto/transport"
@@ -92,12 +93,10 @@ func (c *Client) askAboutDead(ctx context.Context, request poolwire.Request) (*f
 
 // openDead returns the letter of a dead job. If the listing had only the start of a large job, openDead fetches the rest.
 func (c *Client) openDead(ctx context.Context, dead poolwire.Dead) (*Letter, error) {
-	from, fromErr := hex.DecodeString(dead.From)
-	id, idErr := hex.DecodeString(dead.ID)
-	if fromErr != nil || idErr != nil || len(from) != len(crypto.PublicKey{}) || len(id) != 16 {
+	l := &Letter{Time: letterTime(dead.Time, time.Now())}
+	if !fields.DecodeHex(l.From[:], dead.From) || !fields.DecodeHex(l.ID[:], dead.ID) {
 		return nil, errors.New("client: the relay's list of dead jobs has a malformed sender or ID")
 	}
-	l := &Letter{From: crypto.PublicKey(from), ID: [16]byte(id), Time: letterTime(dead.Time, time.Now())}
 
 	limit := frame.BrepHeaderSize + maxPayload
 	if c.cfg.LargeLetters {

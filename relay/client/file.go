@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -154,9 +155,9 @@ func (p *FilePolicy) toTransfer(saved *savedFiles) transfer.Policy {
 			}
 		},
 	}
-	orDefault(&t.Transfers, 16)
-	orDefault(&t.PerSender, defaultFilesPerSender)
-	orDefault(&t.Idle, 24*time.Hour)
+	defaults.Fill(&t.Transfers, 16)
+	defaults.Fill(&t.PerSender, defaultFilesPerSender)
+	defaults.Fill(&t.Idle, 24*time.Hour)
 	return t
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/relay/client/internal/transfer"
 )
 
@@ -31,9 +32,9 @@ type SaveLimits struct {
 // If dir has 100 files or more, it is not scanned for every offer. Files that other programs add to it may then go
 // unnoticed for 10 seconds. At most 16 MiB are accepted during that time.
 func SaveTo(dir string, l SaveLimits) func(context.Context, FileOffer) (string, error) {
-	orDefault(&l.Size, 1<<30)
-	orDefault(&l.Total, 8<<30)
-	orDefault(&l.Files, defaultFilesInDir)
+	defaults.Fill(&l.Size, 1<<30)
+	defaults.Fill(&l.Total, 8<<30)
+	defaults.Fill(&l.Files, defaultFilesInDir)
 	room := &folderRoom{dir: dir, limits: l}
 	return func(_ context.Context, o FileOffer) (string, error) {
 		switch {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // String returns the group's name: its owner and its ID in hexadecimal, separated by a slash. The name is
@@ -25,9 +26,9 @@ func ParseGroupName(s string) (owner crypto.PublicKey, id crypto.GroupID, err er
 	switch {
 	case !found:
 		err = fmt.Errorf("it must have the form OWNER/ID (%w)", crypto.ErrMalformed)
-	case !decodeHex(owner[:], ownerText):
+	case !fields.DecodeHex(owner[:], ownerText):
 		err = fmt.Errorf("the owner, before the slash, must be %d hexadecimal digits (%w)", 2*len(owner), crypto.ErrMalformed)
-	case !decodeHex(id[:], idText):
+	case !fields.DecodeHex(id[:], idText):
 		err = fmt.Errorf("the ID, after the slash, must be %d hexadecimal digits (%w)", 2*len(id), crypto.ErrMalformed)
 	case owner.Check() != nil:
 		err = fmt.Errorf("the owner is not a valid public key; check it for typing errors (%w)", crypto.ErrWeakKey)
@@ -35,13 +36,4 @@ func ParseGroupName(s string) (owner crypto.PublicKey, id crypto.GroupID, err er
 		return owner, id, nil
 	}
 	return crypto.PublicKey{}, crypto.GroupID{}, fmt.Errorf("client: invalid group name: %w", err)
-}
-
-// decodeHex fills dst, and reports whether s is the hexadecimal form of exactly that many bytes.
-func decodeHex(dst []byte, s string) bool {
-	if len(s) != hex.EncodedLen(len(dst)) {
-		return false
-	}
-	_, err := hex.Decode(dst, []byte(s))
-	return err == nil
 }

@@ -103,7 +103,7 @@ func (n *Network) Set(out, in Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faults = [2]Faults{out, in}
-	n.notify()
+	n.changed.Fire()
 }
 
 // Suspend makes the network silent in both directions until resume is called, whatever Set and
@@ -115,15 +115,10 @@ func (n *Network) Suspend() (resume func()) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.suspended += delta
-		n.notify()
+		n.changed.Fire()
 	}
 	add(1)
 	return sync.OnceFunc(func() { add(-1) })
-}
-
-// notify wakes the goroutines that wait for the faults to change. The caller holds mu.
-func (n *Network) notify() {
-	n.changed.Fire()
 }
 
 // Cut breaks every connection that there is: what is on the way is lost, and both

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/input"
 )
 
@@ -41,9 +42,7 @@ func LoadFiles(certFile, keyFile string, o *FilesOptions) (*Files, error) {
 	if o != nil {
 		f.options = *o
 	}
-	if f.options.CheckEvery <= 0 {
-		f.options.CheckEvery = time.Minute
-	}
+	defaults.Fill(&f.options.CheckEvery, time.Minute)
 	if err := f.Reload(); err != nil {
 		return nil, err
 	}

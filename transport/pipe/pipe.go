@@ -20,6 +20,7 @@ import (
 	"sync"
 
 	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -36,15 +37,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Messages <= 0 {
-		o.Messages = 128
-	}
-	if o.Bytes <= 0 {
-		o.Bytes = 256 << 10
-	}
-	if o.Limit <= 0 {
-		o.Limit = 4<<20 + 120
-	}
+	defaults.Fill(&o.Messages, 128)
+	defaults.Fill(&o.Bytes, 256<<10)
+	defaults.Fill(&o.Limit, 4<<20+120)
 	return o
 }
 

@@ -21,6 +21,7 @@ import (
 
 	pires "github.com/pires/go-proxyproto"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/netconn"
 )
 
@@ -82,12 +83,8 @@ func Listen(l net.Listener, o *Options) net.Listener {
 		Max:     o.Headers,
 		Refused: o.Refused,
 	}
-	if c.Timeout <= 0 {
-		c.Timeout = 5 * time.Second
-	}
-	if c.Max <= 0 {
-		c.Max = 1024
-	}
+	defaults.Fill(&c.Timeout, 5*time.Second)
+	defaults.Fill(&c.Max, 1024)
 	return netconn.NewAcceptor(l, c)
 }
 

@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/stream"
 	"github.com/sotto-relay/sotto/transport"
@@ -20,24 +21,20 @@ func NewListener(l net.Listener, f transport.Framing, o *Options) transport.List
 		o = &Options{}
 	}
 	if o.TLS != nil {
-		l = netconn.NewAcceptor(l, netconn.AcceptorConfig{
+		config := netconn.AcceptorConfig{
 			Begin: func(nc net.Conn) (net.Conn, error) {
 				t := tls.Server(nc, o.TLS)
 				return t, t.Handshake()
 			},
-			Timeout: or(o.HandshakeTimeout, 10*time.Second),
-			Max:     or(o.Handshakes, 1024),
+			Timeout: o.HandshakeTimeout,
+			Max:     o.Handshakes,
 			Refused: o.Refused,
-		})
+		}
+		defaults.Fill(&config.Timeout, 10*time.Second)
+		defaults.Fill(&config.Max, 1024)
+		l = netconn.NewAcceptor(l, config)
 	}
 	return &listener{Listener: l, framing: f, options: o.ConnOptions.withDefaults()}
-}
-
-func or[T ~int | ~int64](value, otherwise T) T {
-	if value <= 0 {
-		return otherwise
-	}
-	return value
 }
 
 type listener struct {

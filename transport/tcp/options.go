@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"net"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/defaults"
 )
 
 // A Key is a key for the Value method of a connection.
@@ -34,12 +36,8 @@ type ConnOptions struct {
 }
 
 func (o ConnOptions) withDefaults() ConnOptions {
-	if o.Limit <= 0 {
-		o.Limit = 4<<20 + 120
-	}
-	if o.MessageTimeout <= 0 {
-		o.MessageTimeout = 10 * time.Second
-	}
+	defaults.Fill(&o.Limit, 4<<20+120)
+	defaults.Fill(&o.MessageTimeout, 10*time.Second)
 	return o
 }
 

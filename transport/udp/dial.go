@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -21,7 +22,8 @@ func Dialer(address string, o *DialOptions) transport.Dialer {
 	if o == nil {
 		o = &DialOptions{}
 	}
-	limit, open := or(o.Limit, maxDatagram), o.Dial
+	limit, open := o.Limit, o.Dial
+	defaults.Fill(&limit, maxDatagram)
 	if open == nil {
 		open = new(net.Dialer).DialContext
 	}

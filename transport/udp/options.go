@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/sotto-relay/sotto/internal/defaults"
 )
 
 // maxDatagram is the default for MaxDatagram and Limit.
@@ -62,20 +64,15 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	o.MaxDatagram = or(o.MaxDatagram, maxDatagram)
-	o.IdleTimeout = or(o.IdleTimeout, 5*time.Minute)
-	o.SourceRate = min(or(o.SourceRate, 50), maxRate)
-	o.PaceRate = min(or(o.PaceRate, 50), maxRate)
-	o.Backlog = or(o.Backlog, 128)
-	o.QueueBytes = max(or(o.QueueBytes, 64<<10), o.MaxDatagram+overhead)
+	defaults.Fill(&o.MaxDatagram, maxDatagram)
+	defaults.Fill(&o.IdleTimeout, 5*time.Minute)
+	defaults.Fill(&o.SourceRate, 50)
+	defaults.Fill(&o.PaceRate, 50)
+	defaults.Fill(&o.Backlog, 128)
+	defaults.Fill(&o.QueueBytes, 64<<10)
+	o.SourceRate, o.PaceRate = min(o.SourceRate, maxRate), min(o.PaceRate, maxRate)
+	o.QueueBytes = max(o.QueueBytes, o.MaxDatagram+overhead)
 	return o
-}
-
-func or[T ~int | ~int64](value, otherwise T) T {
-	if value <= 0 {
-		return otherwise
-	}
-	return value
 }
 
 // DialOptions configures a [Dialer].

@@ -3,6 +3,7 @@ package ws
 import (
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 )
 
@@ -49,17 +50,9 @@ type ConnOptions struct {
 }
 
 func (o ConnOptions) withDefaults() ConnOptions {
-	if o.Limit <= 0 {
-		o.Limit = 4<<20 + 120
-	}
-	if o.MessageTimeout <= 0 {
-		o.MessageTimeout = 10 * time.Second
-	}
-	if o.PingInterval <= 0 {
-		o.PingInterval = 30 * time.Second
-	}
-	if o.IdleTimeout <= 0 {
-		o.IdleTimeout = 75 * time.Second
-	}
+	defaults.Fill(&o.Limit, 4<<20+120)
+	defaults.Fill(&o.MessageTimeout, 10*time.Second)
+	defaults.Fill(&o.PingInterval, 30*time.Second)
+	defaults.Fill(&o.IdleTimeout, 75*time.Second)
 	return o
 }

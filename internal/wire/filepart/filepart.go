@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/files"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 const (
@@ -141,11 +142,9 @@ func parseHeader(text []byte) (*Header, error) {
 		}
 	}
 	h.Name = files.ReceivedName(h.Name)
-	b, err := hex.DecodeString(sum)
-	if err != nil || len(b) != len(h.SHA256) || !h.isValid() {
+	if !fields.DecodeHex(h.SHA256[:], sum) || !h.isValid() {
 		return nil, crypto.ErrMalformed
 	}
-	h.SHA256 = [32]byte(b)
 	return &h, nil
 }
 

@@ -1,11 +1,11 @@
 package logs
 
 import (
-	"encoding/hex"
 	"fmt"
 	"strconv"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // GroupsVerb is the request for the hosted groups of the session's key (spec logs.md, "Listing groups").
@@ -99,12 +99,7 @@ func DecodeGroups(body []byte) (rows []GroupRow, next string, err error) {
 }
 
 func decodeHex(o *frame.Object, field string, dst []byte) bool {
-	text := o.Text(o.Get(field))
-	if len(text) != hex.EncodedLen(len(dst)) {
-		return false
-	}
-	_, err := hex.Decode(dst, text)
-	return err == nil
+	return fields.DecodeHex(dst, o.Text(o.Get(field)))
 }
 
 func invalidList(format string, args ...any) error {

@@ -76,16 +76,16 @@ func (k *KeyBlock) Encode() []byte {
 
 // ParseKeyBlock decodes a key block, without verifying its frames. The result aliases b.
 func ParseKeyBlock(b []byte) (*KeyBlock, error) {
-	in := reader{rest: b}
-	size := in.uint32()
-	if in.failed || uint64(size) > uint64(len(in.rest)) {
+	in := newReader(b)
+	size := in.Uint32()
+	if in.Failed || uint64(size) > uint64(len(in.Rest)) {
 		return nil, ErrMalformed
 	}
-	k := &KeyBlock{in.next(int(size)), make(map[crypto.PublicKey][]byte)}
-	for len(in.rest) > 0 {
-		encoded := in.next(int(binary.BigEndian.Uint16(in.next(2))))
+	k := &KeyBlock{in.Next(int(size)), make(map[crypto.PublicKey][]byte)}
+	for len(in.Rest) > 0 {
+		encoded := in.Next(int(in.Uint16()))
 		f, err := frame.DecodeBrep(encoded)
-		if in.failed || err != nil || f.Type != frame.TypeSealed || len(f.Payload) < len(crypto.PublicKey{}) || len(k.Frames) > MaxMembers {
+		if in.Failed || err != nil || f.Type != frame.TypeSealed || len(f.Payload) < len(crypto.PublicKey{}) || len(k.Frames) > MaxMembers {
 			return nil, ErrMalformed
 		}
 		k.Frames[crypto.PublicKey(f.Payload)] = encoded

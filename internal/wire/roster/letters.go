@@ -84,15 +84,15 @@ func IsEvidence(data []byte) bool { return len(data) >= 20 && binary.BigEndian.U
 
 // ParseEvidence decodes the data of Evidence, and verifies its roster.
 func ParseEvidence(data []byte) (r *Roster, removals []Removal, err error) {
-	in := reader{rest: data}
-	group, epoch := crypto.GroupID(in.next(16)), in.uint32()
+	in := newReader(data)
+	group, epoch := crypto.GroupID(in.Next(16)), in.Uint32()
 	for range in.count() {
-		removals = append(removals, Removal{in.key(), in.uint32()})
+		removals = append(removals, Removal{in.key(), in.Uint32()})
 	}
-	if in.failed || epoch != 0 {
+	if in.Failed || epoch != 0 {
 		return nil, nil, ErrMalformed
 	}
-	if r, err = Parse(in.rest); err != nil {
+	if r, err = Parse(in.Rest); err != nil {
 		return nil, nil, err
 	} else if r.Admins.Group != group || len(r.KeyBlock) > 0 {
 		return nil, nil, ErrMalformed

@@ -100,8 +100,8 @@ func (keys LogKeys) Append(dst []byte) []byte {
 
 // ParseLogKeys decodes the result of LogKeys.Append.
 func ParseLogKeys(b []byte) (keys LogKeys, err error) {
-	for in := (reader{rest: b}); len(in.rest) > 0; {
-		if keys = append(keys, EpochKey{in.uint32(), LogKey(in.next(len(LogKey{})))}); in.failed || len(keys) > maxLogKeys {
+	for in := newReader(b); len(in.Rest) > 0; {
+		if keys = append(keys, EpochKey{in.Uint32(), LogKey(in.Next(len(LogKey{})))}); in.Failed || len(keys) > maxLogKeys {
 			return nil, ErrMalformed
 		}
 	}

@@ -62,15 +62,15 @@ func (m *Move) append(b []byte) []byte {
 
 // ParseMove decodes and verifies the result of Move.Sign.
 func ParseMove(b []byte) (*Move, error) {
-	in := reader{rest: b}
-	if v := in.next(1)[0]; v != moveVersion && !in.failed {
+	in := newReader(b)
+	if v := in.Uint8(); v != moveVersion && !in.Failed {
 		return nil, fmt.Errorf("a move of version %d needs a newer release", v)
 	}
-	m := &Move{Owner: in.key(), Group: crypto.GroupID(in.next(16)), From: in.key(), To: in.key(), Serial: in.uint32()}
-	length := binary.BigEndian.Uint16(in.next(2))
-	m.URL = string(in.next(int(length)))
-	signature := [64]byte(in.next(64))
-	if in.failed || len(in.rest) > 0 {
+	m := &Move{Owner: in.key(), Group: crypto.GroupID(in.Next(16)), From: in.key(), To: in.key(), Serial: in.Uint32()}
+	length := binary.BigEndian.Uint16(in.Next(2))
+	m.URL = string(in.Next(int(length)))
+	signature := [64]byte(in.Next(64))
+	if in.Failed || len(in.Rest) > 0 {
 		return nil, errors.New("malformed move")
 	}
 	if err := m.Check(); err != nil {

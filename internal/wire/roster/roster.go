@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/internal/wire/logs"
 )
@@ -71,9 +72,9 @@ func (a *Admins) Encode() []byte { return append(a.append(nil), a.signature[:]..
 
 // ParseAdmins decodes and verifies the result of Encode.
 func ParseAdmins(b []byte) (Admins, error) {
-	in := reader{rest: b}
-	v, a := in.next(1)[0], in.admins()
-	if v != version || in.failed || len(in.rest) > 0 {
+	in := newReader(b)
+	v, a := in.Uint8(), in.admins()
+	if v != version || in.Failed || len(in.Rest) > 0 {
 		return Admins{}, ErrMalformed
 	} else if !a.isSigned() {
 		return Admins{}, ErrSignature
@@ -132,22 +133,22 @@ func Parse(b []byte) (*Roster, error) { return parse(b, true) }
 
 // parse is Parse, but verifies the bytes after the roster only if they should be the whole key block.
 func parse(b []byte, wholeBlock bool) (*Roster, error) {
-	in, r := reader{rest: b}, new(Roster)
-	if v := in.next(1)[0]; v != version && !in.failed {
+	in, r := newReader(b), new(Roster)
+	if v := in.Uint8(); v != version && !in.Failed {
 		return nil, fmt.Errorf("%w: version %d needs a newer release", ErrMalformed, v)
 	}
 	r.Admins = in.admins()
-	r.Serial, r.Epoch, r.Previous, r.Relay = in.uint32(), in.uint32(), [16]byte(in.next(16)), in.key()
-	digest := [32]byte(in.next(32))
+	r.Serial, r.Epoch, r.Previous, r.Relay = in.Uint32(), in.Uint32(), [16]byte(in.Next(16)), in.key()
+	digest := [32]byte(in.Next(32))
 	for range in.count() {
-		r.Members = append(r.Members, Member{in.key(), in.uint32()})
+		r.Members = append(r.Members, Member{in.key(), in.Uint32()})
 	}
 	r.Signer = in.key()
-	signature := [64]byte(in.next(64))
-	if in.failed || !r.isWellFormed() || len(in.rest) > 0 && (!r.IsHosted() || wholeBlock && sha256.Sum256(in.rest) != digest) {
+	signature := [64]byte(in.Next(64))
+	if in.Failed || !r.isWellFormed() || len(in.Rest) > 0 && (!r.IsHosted() || wholeBlock && sha256.Sum256(in.Rest) != digest) {
 		return nil, ErrMalformed
 	}
-	r.Encoded, r.KeyBlock = slices.Clip(b[:len(b)-len(in.rest)]), in.rest
+	r.Encoded, r.KeyBlock = slices.Clip(b[:len(b)-len(in.Rest)]), in.Rest
 	if !r.IsAdmin(r.Signer) || !r.Admins.isSigned() ||
 		crypto.Verify(r.Signer, append([]byte(label.Roster), r.Encoded[:len(r.Encoded)-len(signature)]...), &signature) != nil {
 		return nil, ErrSignature
@@ -228,38 +229,28 @@ func (r *Roster) Overrules(old *Roster, basis uint32) bool {
 
 func compareKeys(a, b crypto.PublicKey) int { return bytes.Compare(a[:], b[:]) }
 
-// A reader takes fields from a buffer. Once it has failed, it returns zeros.
-type reader struct {
-	rest   []byte
-	failed bool
-}
+// A reader takes the fields of this package's formats.
+type reader struct{ fields.Reader }
 
-func (r *reader) next(n int) (b []byte) {
-	if r.failed = r.failed || len(r.rest) < n; r.failed {
-		return make([]byte, n)
-	}
-	b, r.rest = r.rest[:n], r.rest[n:]
-	return b
-}
+func newReader(b []byte) reader { return reader{fields.Reader{Rest: b}} }
 
-func (r *reader) uint32() uint32        { return binary.BigEndian.Uint32(r.next(4)) }
-func (r *reader) key() crypto.PublicKey { return crypto.PublicKey(r.next(32)) }
+func (r *reader) key() crypto.PublicKey { return crypto.PublicKey(r.Next(32)) }
 
 // admins reads a list of admins, after its version.
 func (r *reader) admins() (a Admins) {
-	a.Owner, a.Group, a.Serial = r.key(), crypto.GroupID(r.next(16)), r.uint32()
+	a.Owner, a.Group, a.Serial = r.key(), crypto.GroupID(r.Next(16)), r.Uint32()
 	for range r.count() {
 		a.Keys = append(a.Keys, r.key())
 	}
-	a.signature = [64]byte(r.next(64))
+	a.signature = [64]byte(r.Next(64))
 	return a
 }
 
 // count reads the length of a list of keys.
 func (r *reader) count() int {
-	n := int(binary.BigEndian.Uint16(r.next(2)))
+	n := int(r.Uint16())
 	if n > MaxMembers {
-		r.failed = true
+		r.Failed = true
 		return 0
 	}
 	return n

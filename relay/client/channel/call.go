@@ -85,9 +85,7 @@ func (c *caller) call(ctx context.Context, addr Addr, request []byte) ([]byte, e
 	return s.calls.call(ctx, request)
 }
 
-func (s *sharedChannel) isDialed() bool {
-	return chans.Poll(s.dialed)
-}
+func (s *sharedChannel) isDialed() bool { return chans.Poll(s.dialed) }
 
 // usable reports whether a new call has a chance on s.
 func (s *sharedChannel) usable() bool {

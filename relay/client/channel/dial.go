@@ -104,9 +104,7 @@ func (d *dialing) receive(_ frame.Channel, payload []byte) {
 	}
 }
 
-func (d *dialing) reconnected() {
-	chans.Signal(d.resend)
-}
+func (d *dialing) reconnected() { chans.Signal(d.resend) }
 
 // stop has nothing to do, since Dial watches the Mux itself.
 func (d *dialing) stop(context.Context, error) {}

@@ -64,9 +64,7 @@ func (w *writer) finish() {
 	w.signal()
 }
 
-func (w *writer) signal() {
-	chans.Signal(w.wake)
-}
+func (w *writer) signal() { chans.Signal(w.wake) }
 
 // pop returns the source whose turn it is, or nil.
 func (w *writer) pop() (s source, finished bool) {

@@ -3,6 +3,7 @@ package blind
 import (
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/blind/audit"
 	"github.com/sotto-relay/sotto/transport"
@@ -77,12 +78,8 @@ func (Dialect) Limits() relay.DialectLimits {
 
 // NewSession implements relay.Dialect. There is no handshake: the session is ready at once.
 func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
-	if d.Grace <= 0 {
-		d.Grace = DefaultGrace
-	}
-	if d.KeyBytes <= 0 {
-		d.KeyBytes = DefaultKeyBytes
-	}
+	defaults.Fill(&d.Grace, DefaultGrace)
+	defaults.Fill(&d.KeyBytes, DefaultKeyBytes)
 	p.Ready()
 	s := &session{dialect: d, port: p}
 	if d.Audit != nil {

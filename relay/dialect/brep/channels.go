@@ -2,9 +2,9 @@ package brep
 
 import (
 	"context"
-	"encoding/hex"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/relay"
 )
 
@@ -18,10 +18,7 @@ func (q *request) endpoint() (e relay.Endpoint, err error) {
 	if err != nil {
 		return e, err
 	}
-	if len(text) != hex.EncodedLen(len(e)) {
-		return e, errEndpoint
-	}
-	if _, err := hex.Decode(e[:], []byte(text)); err != nil {
+	if !fields.DecodeHex(e[:], text) {
 		return e, errEndpoint
 	}
 	return e, nil

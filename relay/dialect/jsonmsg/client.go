@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -224,19 +225,13 @@ func (o ClientOptions) withDefaults() (ClientOptions, error) {
 	if o.Pins == nil {
 		o.Pins = new(MemoryPins)
 	}
-	orElse(&o.BackoffMin, 500*time.Millisecond)
-	orElse(&o.BackoffMax, 30*time.Second)
-	orElse(&o.RegisterTimeout, 30*time.Second)
-	orElse(&o.MessageRate, 18)
-	orElse(&o.MessageBurst, 16)
-	orElse(&o.Keepalive, 25*time.Second)
+	defaults.Fill(&o.BackoffMin, 500*time.Millisecond)
+	defaults.Fill(&o.BackoffMax, 30*time.Second)
+	defaults.Fill(&o.RegisterTimeout, 30*time.Second)
+	defaults.Fill(&o.MessageRate, 18)
+	defaults.Fill(&o.MessageBurst, 16)
+	defaults.Fill(&o.Keepalive, 25*time.Second)
 	return o, nil
-}
-
-func orElse[T int | float64 | time.Duration](v *T, d T) {
-	if *v <= 0 {
-		*v = d
-	}
 }
 
 // Address returns the address that the Client is registered under.

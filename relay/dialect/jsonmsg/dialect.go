@@ -5,6 +5,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -92,21 +93,11 @@ func (d Dialect) NewSession(p *relay.Port) (relay.Session, error) {
 }
 
 func (d Dialect) withDefaults() Dialect {
-	if d.NameBytes <= 0 {
-		d.NameBytes = frame.MaxName
-	}
-	if d.DatagramBytes <= 0 {
-		d.DatagramBytes = 16 << 10
-	}
-	if d.Aliases <= 0 {
-		d.Aliases = 1_000_000
-	}
-	if d.AliasesPerSource <= 0 {
-		d.AliasesPerSource = 1_000
-	}
-	if d.AliasTTL <= 0 {
-		d.AliasTTL = 90 * 24 * time.Hour
-	}
+	defaults.Fill(&d.NameBytes, frame.MaxName)
+	defaults.Fill(&d.DatagramBytes, 16<<10)
+	defaults.Fill(&d.Aliases, 1_000_000)
+	defaults.Fill(&d.AliasesPerSource, 1_000)
+	defaults.Fill(&d.AliasTTL, 90*24*time.Hour)
 	return d
 }
 

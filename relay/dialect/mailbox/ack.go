@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox/internal/ecma"
 )
@@ -28,7 +29,7 @@ func (h *handler) blobID(to crypto.PublicKey, b held) string {
 // parseBlobID reads an id. here reports whether it has the tag that the relay would give it now.
 func (h *handler) parseBlobID(to crypto.PublicKey, s string) (b held, here, ok bool) {
 	var id [blobIDSize]byte
-	if !parseHex(id[:], s) {
+	if !fields.DecodeHex(id[:], s) {
 		return held{}, false, false
 	}
 	b = held{seq: binary.BigEndian.Uint64(id[8:]), id: relay.ID(id[16:])}

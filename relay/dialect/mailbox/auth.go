@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/internal/wire/label"
 	"github.com/sotto-relay/sotto/relay"
 )
@@ -129,25 +129,26 @@ func (h *handler) fromHeader(r *http.Request, body []byte) (*proof, error) {
 }
 
 func parseHeader(r *http.Request, body []byte, relayKey *crypto.PublicKey) (*proof, error) {
-	fields := make(map[string]string, 4)
+	params := make(map[string]string, 4)
 	for field := range strings.SplitSeq(r.Header.Get("Authorization")[len(scheme):], ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
-		if _, twice := fields[name]; twice {
+		if _, twice := params[name]; twice {
 			return nil, malformed("the Authorization header has a field twice")
 		}
-		fields[name] = value
+		params[name] = value
 	}
 	p := &proof{nonce: make([]byte, nonceSize)}
-	stamp, ok := parseStamp(fields["ts"])
-	if !ok || len(fields) != 4 || len(r.Header.Values("Authorization")) != 1 ||
-		!parseHex(p.key[:], fields["key"]) || !parseHex(p.sig[:], fields["sig"]) || !parseHex(p.nonce, fields["nonce"]) {
+	stamp, ok := parseStamp(params["ts"])
+	if !ok || len(params) != 4 || len(r.Header.Values("Authorization")) != 1 ||
+		!fields.DecodeHex(p.key[:], params["key"]) || !fields.DecodeHex(p.sig[:], params["sig"]) ||
+		!fields.DecodeHex(p.nonce, params["nonce"]) {
 		return nil, malformed("the Authorization header has to be Sotto key=,ts=,nonce=,sig=")
 	}
 	if relayKey == nil {
 		return nil, errNoKey
 	}
 	p.stamp = stamp
-	p.signed = headerText(*relayKey, r.Method, r.RequestURI, body, fields["ts"], p.nonce)
+	p.signed = headerText(*relayKey, r.Method, r.RequestURI, body, params["ts"], p.nonce)
 	return p, nil
 }
 
@@ -199,11 +200,11 @@ func parseProof(key, stamp, sig, suffix string) (*proof, error) {
 	var p proof
 	var ok bool
 	switch p.stamp, ok = parseStamp(stamp); {
-	case !parseHex(p.key[:], key):
+	case !fields.DecodeHex(p.key[:], key):
 		return nil, malformed("pubkey is not 64 hex digits")
 	case !ok:
 		return nil, malformed("timestamp is not in milliseconds, 13 digits")
-	case !parseHex(p.sig[:], sig):
+	case !fields.DecodeHex(p.sig[:], sig):
 		return nil, malformed("signature is not 128 hex digits")
 	}
 	p.signed = []byte(key + ":" + stamp + suffix)
@@ -219,13 +220,4 @@ func parseStamp(s string) (time.Time, bool) {
 	}
 	ms, err := strconv.ParseInt(s, 10, 64)
 	return time.UnixMilli(ms), err == nil
-}
-
-// parseHex fills dst from exactly as many hex digits as it takes, in either case.
-func parseHex[S string | []byte](dst []byte, s S) bool {
-	if len(s) != hex.EncodedLen(len(dst)) {
-		return false
-	}
-	_, err := hex.Decode(dst, []byte(s))
-	return err == nil
 }

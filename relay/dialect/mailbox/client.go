@@ -17,8 +17,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox/internal/ecma"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -112,9 +114,9 @@ func NewClient(o *ClientOptions) (*Client, error) {
 		c.http = *o.HTTP
 	}
 	c.http = *httpconn.WithoutRedirects(&c.http)
-	orDefault(&c.options.BackoffMin, 500*time.Millisecond)
-	orDefault(&c.options.BackoffMax, 30*time.Second)
-	orDefault(&c.options.AnswerBytes, 256<<20)
+	defaults.Fill(&c.options.BackoffMin, 500*time.Millisecond)
+	defaults.Fill(&c.options.BackoffMax, 30*time.Second)
+	defaults.Fill(&c.options.AnswerBytes, 256<<20)
 	return c, nil
 }
 
@@ -243,7 +245,7 @@ var errAnswer = errors.New("mailbox: invalid answer from the relay; check that t
 func (w *wireLetter) letter(l *Letter) error {
 	text, err := ecma.Stringify(w.Blob)
 	blob, isString := ecma.Unquote(text)
-	if err != nil || !isString || !parseHex(l.From[:], w.Sender) {
+	if err != nil || !isString || !fields.DecodeHex(l.From[:], w.Sender) {
 		return errAnswer
 	}
 	l.Blob, l.Stored, l.ID = string(blob), time.UnixMilli(w.Timestamp), w.ID

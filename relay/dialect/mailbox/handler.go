@@ -11,6 +11,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/defaults"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/internal/host"
@@ -50,21 +51,15 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	orDefault(&o.Window, 5*time.Minute)
-	orDefault(&o.PerKey, ledgerEach)
-	orDefault(&o.Repeats, 10*time.Minute)
-	orDefault(&o.MaxWait, time.Minute)
-	orDefault(&o.MaxLease, time.Hour)
-	orDefault(&o.Waiting, 10_000)
-	orDefault(&o.WaitingKey, 16)
-	orDefault(&o.BodyBytes, 256<<20)
+	defaults.Fill(&o.Window, 5*time.Minute)
+	defaults.Fill(&o.PerKey, ledgerEach)
+	defaults.Fill(&o.Repeats, 10*time.Minute)
+	defaults.Fill(&o.MaxWait, time.Minute)
+	defaults.Fill(&o.MaxLease, time.Hour)
+	defaults.Fill(&o.Waiting, 10_000)
+	defaults.Fill(&o.WaitingKey, 16)
+	defaults.Fill(&o.BodyBytes, 256<<20)
 	return o
-}
-
-func orDefault[T int | int64 | time.Duration](v *T, d T) {
-	if *v <= 0 {
-		*v = d
-	}
 }
 
 // Handler returns the handler that serves the mailboxes of srv to contacts. If contacts is

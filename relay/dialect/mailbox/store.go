@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/dialect/mailbox/internal/ecma"
 )
@@ -161,5 +162,5 @@ func isEmpty(value []byte) bool {
 // parseHexString is parseHex of a value that is a string.
 func parseHexString(dst, value []byte) bool {
 	s, ok := ecma.Unquote(value)
-	return ok && parseHex(dst, s)
+	return ok && fields.DecodeHex(dst, s)
 }

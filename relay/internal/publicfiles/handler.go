@@ -21,6 +21,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/internal/httpconn"
 	"github.com/sotto-relay/sotto/internal/netconn"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/internal/wire/fileframe"
 	"github.com/sotto-relay/sotto/internal/wire/fileref"
 	"github.com/sotto-relay/sotto/relay"
@@ -81,11 +82,8 @@ func Matches(urlPath string) bool {
 
 // decodeHex decodes an id or a token.
 func decodeHex(text string) (value [16]byte, ok bool) {
-	if len(text) != hex.EncodedLen(len(value)) {
-		return value, false
-	}
-	_, err := hex.Decode(value[:], []byte(text))
-	return value, err == nil
+	ok = fields.DecodeHex(value[:], text)
+	return value, ok
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

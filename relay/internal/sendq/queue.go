@@ -255,10 +255,7 @@ func (q *Queue) waitWhile(ctx context.Context, condition func() bool) {
 	for condition() && ctx.Err() == nil {
 		changed := q.changed.Next()
 		q.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		_ = chans.Await(ctx, changed)
 		q.mu.Lock()
 	}
 }

@@ -37,9 +37,7 @@ func (r *receiver) claim(ctx context.Context, c *client.Client) error {
 }
 
 // roleChanged must not block, since the client calls it.
-func (r *receiver) roleChanged() {
-	chans.Signal(r.roleChanges)
-}
+func (r *receiver) roleChanged() { chans.Signal(r.roleChanges) }
 
 // reportLoss waits until another device has taken the mail over, and says so.
 func (r *receiver) reportLoss(ctx context.Context, c *client.Client) {

@@ -28,9 +28,7 @@ type posting struct {
 	err     error
 }
 
-func (p *posting) isDone() bool {
-	return chans.Poll(p.done)
-}
+func (p *posting) isDone() bool { return chans.Poll(p.done) }
 
 // mustConclude reports whether the oldest of the postings is to be concluded before the next item is sent.
 func mustConclude(open []*posting, next item) bool {

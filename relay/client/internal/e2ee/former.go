@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // FormerRecord is the name of the record in which the devices of a shared identity keep the keys of the cards that were
@@ -54,20 +55,14 @@ func decodeFormer(record []byte) ([]formerKey, error) {
 	for _, row := range rows[1:] {
 		var k formerKey
 		var id, secret string
-		fields := []any{&id, &secret, &k.removeAt}
-		if json.Unmarshal(row, &fields) != nil || len(fields) != 3 || !decodeHex(k.id[:], id) || !decodeHex(k.secret[:], secret) {
+		columns := []any{&id, &secret, &k.removeAt}
+		if json.Unmarshal(row, &columns) != nil || len(columns) != 3 ||
+			!fields.DecodeHex(k.id[:], id) || !fields.DecodeHex(k.secret[:], secret) {
 			return nil, errFormerRecord
 		}
 		keys = append(keys, k)
 	}
 	return keys, nil
-}
-
-// decodeHex reports whether text has filled dst exactly.
-func decodeHex(dst []byte, text string) bool {
-	b, err := hex.DecodeString(text)
-	copy(dst, b)
-	return err == nil && len(b) == len(dst)
 }
 
 // ShareFormer returns the record with the keys of the stored cards to which contacts may still seal.

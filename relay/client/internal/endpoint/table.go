@@ -12,6 +12,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/relay/client/internal/request"
 )
@@ -60,15 +61,15 @@ type Table struct {
 
 	mu        sync.Mutex
 	receivers map[[16]byte]Receiver
-	conn      *Conn         // conn is the latest connection on which the endpoints were bound, or nil.
-	changed   chan struct{} // changed is closed and replaced when conn is set.
+	conn      *Conn       // conn is the latest connection on which the endpoints were bound, or nil.
+	changed   chans.Event // changed fires when conn is set.
 }
 
 // NewTable returns an empty Table without a connection.
 func NewTable(requests *request.Table, identity *crypto.Identity, logger *slog.Logger) *Table {
 	t := &Table{
 		Identity: identity, Blocks: &Blocks{requests: requests}, requests: requests, logger: logger,
-		receivers: make(map[[16]byte]Receiver), changed: make(chan struct{}),
+		receivers: make(map[[16]byte]Receiver),
 	}
 	t.life, t.end = context.WithCancelCause(context.Background())
 	return t
@@ -154,15 +155,12 @@ func (t *Table) Probe() {
 func (t *Table) Await(ctx context.Context) (*Conn, error) {
 	for ctx.Err() == nil {
 		t.mu.Lock()
-		conn, changed := t.conn, t.changed
+		conn, changed := t.conn, t.changed.Next()
 		t.mu.Unlock()
 		if conn != nil && conn.Context.Err() == nil {
 			return conn, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		_ = chans.Await(ctx, changed)
 	}
 	return nil, ctx.Err()
 }
@@ -194,8 +192,8 @@ func (t *Table) Connect(conn *Conn) {
 }
 
 func (t *Table) setConn(conn *Conn) {
-	close(t.changed)
-	t.conn, t.changed = conn, make(chan struct{})
+	t.conn = conn
+	t.changed.Fire()
 }
 
 // Deliver passes a channel frame to the receiver of its endpoint, if there is one.

@@ -180,10 +180,7 @@ func (t *Table) Await(ctx context.Context) (*Conn, error) {
 		case conn != nil && conn.Context.Err() == nil:
 			return conn, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		_ = chans.Await(ctx, changed)
 	}
 	return nil, ctx.Err()
 }

@@ -92,9 +92,7 @@ func (q *invitationQueue) wait() time.Duration {
 	return time.Duration(q.spentNow()+1-invitationBurst) * time.Second / invitationRate
 }
 
-func (q *invitationQueue) wake() {
-	chans.Signal(q.woken)
-}
+func (q *invitationQueue) wake() { chans.Signal(q.woken) }
 
 // postpone reports whether the allowance is used up, and in that case remembers an invitation for later. It goes
 // before others of its rank, so that a new one need not wait for a stranger's old ones.

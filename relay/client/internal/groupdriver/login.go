@@ -114,9 +114,7 @@ func (l Login) lookForReturns() {
 
 // Promoted is called when a standby session gets the primary role. The groups are listed again, because the device that
 // had the role may have left invitations unanswered.
-func (l Login) Promoted() {
-	chans.Signal(l.driver.promoted)
-}
+func (l Login) Promoted() { chans.Signal(l.driver.promoted) }
 
 // repeatList serves Driver.listAgainSoon and Promoted until the connection ends.
 func (l Login) repeatList(conn *exchange.Conn) {

@@ -32,6 +32,4 @@ func (d *Driver) listAgainAfter(err error) {
 	}
 }
 
-func (d *Driver) listAgainSoon() {
-	chans.Signal(d.listAgain)
-}
+func (d *Driver) listAgainSoon() { chans.Signal(d.listAgain) }

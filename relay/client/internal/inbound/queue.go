@@ -227,9 +227,7 @@ func (q *Queue) wake() {
 	q.more.Fire()
 }
 
-func (q *Queue) signalRoom() {
-	chans.Signal(q.room)
-}
+func (q *Queue) signalRoom() { chans.Signal(q.room) }
 
 // Consume records that a letter has been read, and acknowledges it. If the present session has not brought it again yet,
 // that is for when it does. Up to unwritten letters may be recorded later.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // This file has the format of the record in which an identity's devices share its links (spec invitations.md,
@@ -169,38 +170,21 @@ func DecodeRecord(b []byte) (offers []*Offer, _ error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	r := &reader{rest: b[1:], failed: b[0] != recordVersion}
-	for len(r.rest) > 0 && !r.failed {
+	r := &reader{fields.Reader{Rest: b[1:], Failed: b[0] != recordVersion}}
+	for len(r.Rest) > 0 && !r.Failed {
 		offers = append(offers, r.offer())
 	}
-	if r.failed {
+	if r.Failed {
 		return nil, ErrRecord
 	}
 	return offers, nil
 }
 
-// A reader takes the fields of a record. Once it has failed, it returns zeros.
-type reader struct {
-	rest   []byte
-	failed bool
-}
-
-func (r *reader) next(n int) []byte {
-	r.failed = r.failed || len(r.rest) < n
-	if r.failed {
-		return make([]byte, n)
-	}
-	b := r.rest[:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *reader) uint8() int     { return int(r.next(1)[0]) }
-func (r *reader) uint16() int    { return int(binary.BigEndian.Uint16(r.next(2))) }
-func (r *reader) uint32() uint32 { return binary.BigEndian.Uint32(r.next(4)) }
+// A reader takes the fields of a record.
+type reader struct{ fields.Reader }
 
 func (r *reader) time() time.Time {
-	millis := int64(binary.BigEndian.Uint64(r.next(8)))
+	millis := int64(r.Uint64())
 	if millis <= 0 {
 		return time.Time{}
 	}
@@ -208,36 +192,36 @@ func (r *reader) time() time.Time {
 }
 
 func (r *reader) offer() *Offer {
-	link := decodeLink(r.next(r.uint16()))
+	link := decodeLink(r.Next(int(r.Uint16())))
 	if link == nil {
-		r.failed = true
+		r.Failed = true
 		return nil
 	}
 	o := NewOffer(Terms{Link: *link, Copied: true})
 	o.Shared = true
-	o.Page = string(r.next(r.uint16()))
-	o.Uses = r.uint16()
-	o.Taken = r.uint16()
-	o.Epoch = r.uint32()
-	o.Departures[o.Epoch] = r.uint32()
-	o.Admins = r.uint32()
-	o.Revoked = r.uint8() != 0
-	for n := r.uint16(); n > 0 && !r.failed; n-- {
-		key := crypto.PublicKey(r.next(32))
+	o.Page = string(r.Next(int(r.Uint16())))
+	o.Uses = int(r.Uint16())
+	o.Taken = int(r.Uint16())
+	o.Epoch = r.Uint32()
+	o.Departures[o.Epoch] = r.Uint32()
+	o.Admins = r.Uint32()
+	o.Revoked = r.Uint8() != 0
+	for n := r.Uint16(); n > 0 && !r.Failed; n-- {
+		key := crypto.PublicKey(r.Next(32))
 		o.Applicants[key] = r.applicant()
 	}
 	return o
 }
 
 func (r *reader) applicant() (a Applicant) {
-	a.Revision = r.uint32()
-	flags := r.uint8()
+	a.Revision = r.Uint32()
+	flags := r.Uint8()
 	a.Waiting = flags&flagWaiting != 0
 	a.Counted = flags&flagCounted != 0
 	a.Declined = flags&flagDeclined != 0
 	a.Asked = r.time()
 	a.Rested = r.time()
-	a.Nonce = Nonce(r.next(len(a.Nonce)))
-	a.Name = string(r.next(r.uint8()))
+	a.Nonce = Nonce(r.Next(len(a.Nonce)))
+	a.Name = string(r.Next(int(r.Uint8())))
 	return a
 }

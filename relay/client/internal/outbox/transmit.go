@@ -20,9 +20,7 @@ func (o *Outbox) Next(ctx context.Context) (*Message, error) {
 }
 
 // signal wakes Next.
-func (o *Outbox) signal() {
-	chans.Signal(o.work)
-}
+func (o *Outbox) signal() { chans.Signal(o.work) }
 
 func (o *Outbox) pop() *Message {
 	o.mu.Lock()

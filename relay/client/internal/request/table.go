@@ -170,9 +170,7 @@ func (t *Table) add(body []byte, resend bool, done Callback) (*Call, error) {
 	return c, nil
 }
 
-func (t *Table) signal() {
-	chans.Signal(t.work)
-}
+func (t *Table) signal() { chans.Signal(t.work) }
 
 // Connect starts a connection, and queues the unanswered requests in their original order.
 func (t *Table) Connect() {

@@ -60,11 +60,11 @@ func decodeEntries(item inbox.Item, sender crypto.PublicKey) (entries []*Entry, 
 		e, err := decodeEntry(item, sender)
 		return []*Entry{&e}, err
 	}
-	r := recordReader{rest: item.Value[1:]}
-	for len(r.rest) > 0 {
+	r := newRecordReader(item.Value[1:])
+	for len(r.Rest) > 0 {
 		deadline := r.time()
 		e, err := decodeEntry(inbox.Item{Key: item.Key, Value: r.bytes()}, sender)
-		if err != nil || r.failed || deadline < 0 {
+		if err != nil || r.Failed || deadline < 0 {
 			return nil, ErrRecord
 		}
 		if deadline > 0 {

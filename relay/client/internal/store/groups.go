@@ -97,10 +97,10 @@ func encodeGroup(g *groups.State) []byte {
 }
 
 func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
-	g, r := &groups.State{Owner: owner}, &recordReader{rest: b}
+	g, r := &groups.State{Owner: owner}, newRecordReader(b)
 	version := 1
 	if len(b) > 0 && b[0] == 0 {
-		version = int(r.next(2)[1])
+		version = int(r.Next(2)[1])
 	}
 	var untold bool
 	var removed []crypto.PublicKey
@@ -108,22 +108,22 @@ func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
 	case version == 3 || version == groupVersion:
 		decodeGroupHead(g, r, version)
 	case version == 2:
-		g.Ended, untold, g.Roster, g.LogKeys = r.uint32(), r.flag(), r.roster(), r.logKeys()
+		g.Ended, untold, g.Roster, g.LogKeys = r.Uint32(), r.flag(), r.roster(), r.logKeys()
 		g.Asked, removed = splitKeys(r.bytes()), splitKeys(r.bytes())
 	case len(b) == 0 || b[0] == 0:
 		return nil, ErrRecord
 	}
-	for range r.next(1)[0] {
+	for range r.Uint8() {
 		replaced := r.time()
-		key, err := crypto.ParseGroupKey(r.next(groupKeySize))
-		g.Keys, r.failed = append(g.Keys, groups.Key{Key: key, Replaced: replaced}), r.failed || err != nil
+		key, err := crypto.ParseGroupKey(r.Next(groupKeySize))
+		g.Keys, r.Failed = append(g.Keys, groups.Key{Key: key, Replaced: replaced}), r.Failed || err != nil
 	}
 	g.Members = readList(r, r.key)
-	for len(r.rest) > 0 && !r.failed {
-		epoch := r.uint32()
-		g.Retained = append(g.Retained, groups.RetainedName{Epoch: epoch, Name: string(r.next(int(binary.BigEndian.Uint16(r.next(2)))))})
+	for len(r.Rest) > 0 && !r.Failed {
+		epoch := r.Uint32()
+		g.Retained = append(g.Retained, groups.RetainedName{Epoch: epoch, Name: string(r.Next(int(r.Uint16())))})
 	}
-	if r.failed {
+	if r.Failed {
 		return nil, ErrRecord
 	}
 	if version < 3 {
@@ -133,19 +133,19 @@ func decodeGroup(owner crypto.PublicKey, b []byte) (*groups.State, error) {
 }
 
 func decodeGroupHead(g *groups.State, r *recordReader, version int) {
-	g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed = r.uint32(), r.uint32(), r.uint32(), r.uint32(), r.uint32()
+	g.Ended, g.EndedAdmins, g.SignedAdmins, g.SignedEpoch, g.Ledger.Missed = r.Uint32(), r.Uint32(), r.Uint32(), r.Uint32(), r.Uint32()
 	g.Unconfirmed, g.LacksLogKeys = r.flag(), r.flag()
 	g.BlockDue, g.RetryAt, g.RetryPause = r.time(), r.time(), r.time()
 	if version > 3 {
-		g.SignedSerial = r.uint32()
+		g.SignedSerial = r.Uint32()
 	}
 	g.Roster, g.LogKeys = r.roster(), r.logKeys()
 	addition := func() groups.Addition {
-		return groups.Addition{Key: r.key(), Since: r.uint32(), Serial: r.uint32(), By: r.key()}
+		return groups.Addition{Key: r.key(), Since: r.Uint32(), Serial: r.Uint32(), By: r.key()}
 	}
-	g.Ledger.Removed = readList(r, func() roster.Removal { return roster.Removal{Key: r.key(), Epoch: r.uint32()} })
+	g.Ledger.Removed = readList(r, func() roster.Removal { return roster.Removal{Key: r.key(), Epoch: r.Uint32()} })
 	g.Ledger.Witnesses = readList(r, r.roster)
-	r.failed = r.failed || slices.Contains(g.Ledger.Witnesses, nil)
+	r.Failed = r.Failed || slices.Contains(g.Ledger.Witnesses, nil)
 	g.Ledger.Joined, g.Ledger.Overtaken = readList(r, addition), readList(r, addition)
 	g.Untold = readList(r, func() groups.Notice { return groups.Notice{Peer: r.key(), WithKey: r.flag()} })
 	g.Invited = readList(r, func() groups.Invitation { return groups.Invitation{Peer: r.key(), Again: r.flag()} })

@@ -55,11 +55,11 @@ func encodeMove(m *Move) []byte {
 }
 
 func decodeMove(b []byte) *Move {
-	r := &recordReader{rest: b}
-	version := r.next(1)[0]
-	m := &Move{Serial: r.uint32()}
+	r := newRecordReader(b)
+	version := r.Uint8()
+	m := &Move{Serial: r.Uint32()}
 	m.Members = readList(r, r.key)
-	if version != moveVersion || r.failed || len(r.rest) > 0 {
+	if version != moveVersion || r.Failed || len(r.Rest) > 0 {
 		return nil
 	}
 	return m

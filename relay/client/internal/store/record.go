@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sotto-relay/sotto/crypto"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 	"github.com/sotto-relay/sotto/internal/wire/roster"
 )
 
@@ -51,35 +52,25 @@ func writeList[T any](w *recordWriter, list []T, write func(T)) {
 	}
 }
 
-// A recordReader is the inverse of a recordWriter. Once it has failed, it returns zeros.
-type recordReader struct {
-	rest   []byte
-	failed bool
-}
+// A recordReader is the inverse of a recordWriter.
+type recordReader struct{ fields.Reader }
 
-func (r *recordReader) next(n int) (b []byte) {
-	if r.failed = r.failed || len(r.rest) < n; r.failed {
-		return make([]byte, n)
-	}
-	b, r.rest = r.rest[:n:n], r.rest[n:]
-	return b
-}
+func newRecordReader(b []byte) *recordReader { return &recordReader{fields.Reader{Rest: b}} }
 
-func (r *recordReader) uint32() uint32        { return binary.BigEndian.Uint32(r.next(4)) }
-func (r *recordReader) time() int64           { return int64(binary.BigEndian.Uint64(r.next(8))) }
-func (r *recordReader) flag() bool            { return r.next(1)[0] != 0 }
-func (r *recordReader) key() crypto.PublicKey { return crypto.PublicKey(r.next(32)) }
+func (r *recordReader) time() int64           { return int64(r.Uint64()) }
+func (r *recordReader) flag() bool            { return r.Uint8() != 0 }
+func (r *recordReader) key() crypto.PublicKey { return crypto.PublicKey(r.Next(32)) }
 
 // length reads a number of bytes or items, which cannot exceed the bytes that are left.
 func (r *recordReader) length() int {
-	n := r.uint32()
-	if r.failed = r.failed || uint64(n) > uint64(len(r.rest)); r.failed {
+	n := r.Uint32()
+	if r.Failed = r.Failed || uint64(n) > uint64(len(r.Rest)); r.Failed {
 		return 0
 	}
 	return int(n)
 }
 
-func (r *recordReader) bytes() []byte { return r.next(r.length()) }
+func (r *recordReader) bytes() []byte { return r.Next(r.length()) }
 
 func (r *recordReader) roster() *roster.Roster {
 	b := r.bytes()
@@ -87,18 +78,18 @@ func (r *recordReader) roster() *roster.Roster {
 		return nil
 	}
 	parsed, err := roster.Parse(b)
-	r.failed = r.failed || err != nil
+	r.Failed = r.Failed || err != nil
 	return parsed
 }
 
 func (r *recordReader) logKeys() roster.LogKeys {
 	keys, err := roster.ParseLogKeys(r.bytes())
-	r.failed = r.failed || err != nil
+	r.Failed = r.Failed || err != nil
 	return keys
 }
 
 func readList[T any](r *recordReader, read func() T) (list []T) {
-	for n := r.length(); n > 0 && !r.failed; n-- {
+	for n := r.length(); n > 0 && !r.Failed; n-- {
 		list = append(list, read())
 	}
 	return list
