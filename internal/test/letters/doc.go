@@ -14,7 +14,7 @@
 //   - history_test.go and tap_test.go record what has happened to each job, and judge_test.go applies the rules to the record;
 //   - interrupted_test.go finds the letters that a run has left in its Store while their calls were waiting;
 //   - drain_test.go checks the results of Flush, Shutdown and Close;
-//   - world_test.go chooses the relays, and faults_test.go what goes wrong;
+//   - world_test.go chooses the relays, and faults_test.go and upgrade_test.go what goes wrong;
 //   - program_test.go starts and stops the clients, which producer_test.go and worker_test.go use;
 //   - letters_test.go runs the seeds.
 package letters

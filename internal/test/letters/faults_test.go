@@ -27,7 +27,7 @@ type fault struct {
 func (w *world) causeFaults() {
 	kinds := []func(*program) fault{
 		w.cutLink, w.cutLink, w.stallLink, w.failRelayStore, w.failRelayStore, w.failClientStore,
-		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore, w.interruptSend,
+		w.restartProgram, w.restartProgram, w.restartRelay, w.claimRole, w.loseStore, w.interruptSend, w.upgradeProgram,
 	}
 	if w.hasPools {
 		kinds = append(kinds, w.crashRelay)

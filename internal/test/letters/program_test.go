@@ -85,9 +85,23 @@ func (p *program) current() *run {
 func (p *program) start() {
 	w := p.world
 	w.Note("%s starts", p.name)
+	r := p.newRun(p.config)
+	if r == nil {
+		return
+	}
+	p.mu.Lock()
+	p.running = r
+	p.mu.Unlock()
+	if p.work != nil {
+		w.background.Go(func() { p.work(r) })
+	}
+}
+
+// newRun starts a client on the program's Store. If it cannot, it fails the test and returns nil.
+func (p *program) newRun(config client.Config) *run {
+	w := p.world
 	r := &run{program: p, dropped: make(map[*job]bool), interrupted: make(map[*call]bool)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	config := p.config
 	if p.hasStore {
 		config.Store = sim.MortalStore{State: p.store, IsDead: func() bool { return r.ctx.Err() != nil || w.hasCrashed(r) }}
 	}
@@ -102,14 +116,9 @@ func (p *program) start() {
 	r.client, err = client.New(r.ctx, &config)
 	if err != nil {
 		w.t.Errorf("%s cannot start: %v", p.name, err)
-		return
+		return nil
 	}
-	p.mu.Lock()
-	p.running = r
-	p.mu.Unlock()
-	if p.work != nil {
-		w.background.Go(func() { p.work(r) })
-	}
+	return r
 }
 
 func (p *program) stop(how ending) {
