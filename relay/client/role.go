@@ -51,7 +51,8 @@ func (c *Client) awaitRole(ctx context.Context) (connection.Role, <-chan struct{
 	}
 }
 
-// changeRole handles a notice that the role has changed since the login. It runs on the goroutine that reads, so it is in order with the letters.
+// changeRole handles a notice that the role has changed since the login. It runs on the goroutine that reads, so it is in
+// order with the letters.
 func (s *session) changeRole(payload []byte) {
 	primary, ok := role.ParseNotice(payload)
 	if !ok || !s.conn.IsStandby() {

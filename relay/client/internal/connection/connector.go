@@ -73,9 +73,9 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepcl
 		}
 		return session, nil
 	}
-	to, err := c.relays.fastest(ctx, credential)
-	if err != nil {
-		return nil, err
+	to, unreachable := c.relays.fastest(ctx, credential)
+	if to == nil {
+		return nil, unreachable
 	}
 	to.failures++ // The attempt counts as a failure until the session has lasted.
 	if !c.relays.getsCredential(to) {
@@ -86,6 +86,9 @@ func (c *connector) connect(ctx context.Context, redirect *destination) (*brepcl
 		c.giveUp(to, err)
 	} else {
 		to.hopeless = false
+	}
+	if err != nil && unreachable != nil {
+		err = fmt.Errorf("client: relay %q: %w; %v", to.Address, err, unreachable)
 	}
 	return session, err
 }

@@ -107,7 +107,8 @@ func (l *relayList) forgetFailures() {
 	}
 }
 
-// fastest returns the relay that answers first. It does not log in, because a login takes mail.
+// fastest returns the relay that answers first. It does not log in, because a login takes mail. The error
+// has the failures of the relays that were tried before. If all have failed, the relay is nil.
 func (l *relayList) fastest(ctx context.Context, credential string) (*destination, error) {
 	waiting := l.all()
 	if len(waiting) == 1 {
@@ -144,7 +145,7 @@ func (l *relayList) fastest(ctx context.Context, credential string) (*destinatio
 			}
 		case r := <-results:
 			if r.err == nil {
-				return r.relay, nil
+				return r.relay, errors.Join(failures...)
 			}
 			running--
 			r.relay.hopeless = r.relay.refuses(r.err)

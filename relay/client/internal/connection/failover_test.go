@@ -3,6 +3,7 @@ package connection_test
 import (
 	"context"
 	"log/slog"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,6 +101,18 @@ func TestFailoverPastWrongKey(t *testing.T) {
 
 		_, _, err = chooseAmong(t, good, good)
 		assert.ErrorContains(t, err, "Relays[1]")
+	})
+}
+
+func TestErrorNamesTheRelayThatIsDownToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		impostor, _ := distantRelay(t, 10, time.Millisecond)
+		impostor.Key = new(testenv.NumberedIdentity(12).Public())
+		down := client.Relay{Address: "down", Dial: func(context.Context) (transport.Conn, error) { return nil, net.ErrClosed }}
+		_, _, err := chooseAmong(t, impostor, down)
+		assert.ErrorAs(t, err, new(*handshake.KeyMismatchError))
+		assert.ErrorContains(t, err, impostor.Address)
+		assert.ErrorContains(t, err, `relay "down"`)
 	})
 }
 
