@@ -24,8 +24,6 @@ import (
 // A key subscribes at one node, and the other pushes: as soon as it has heard of that, and after a restart.
 func TestPushesAcrossNodes(t *testing.T) {
 	testenv.Long(t)
-	ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
-	defer cancel()
 	bodies := make(chan []byte, 16)
 	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -34,6 +32,8 @@ func TestPushesAcrossNodes(t *testing.T) {
 	defer service.Close()
 	url := pgtest.Shared(t).URL()
 	nodes := servetest.StartCluster(t, []string{url, url}, "--push-contact", "mailto:ops@example.org", "--push-allow", service.Listener.Addr().String())
+	ctx, cancel := context.WithTimeout(t.Context(), servetest.Patience)
+	defer cancel()
 
 	ann, bob := servetest.Connect(t, testenv.Identity(t), balanced(0, nodes[:1])), servetest.Connect(t, testenv.Identity(t), balanced(1, nodes))
 	group, err := ann.NewGroup(ctx)
