@@ -1,13 +1,14 @@
 // What a client has accepted and not finished. `flush` and `shutdown` wait for it.
 
 import { untilAborted } from './util/abort.js';
+import { Changes } from './util/changes.js';
 import { SottoError } from './errors.js';
 
 /** Counts running work of one kind. */
 export class Gate {
   running = 0;
   private readonly closing = new AbortController();
-  private readonly waiting: (() => void)[] = [];
+  private readonly changes = new Changes();
 
   /** Aborted when no new work is to begin. */
   get closed(): AbortSignal {
@@ -27,14 +28,14 @@ export class Gate {
       return await f();
     } finally {
       this.running--;
-      if (this.running === 0) for (const wake of this.waiting.splice(0)) wake();
+      if (this.running === 0) this.changes.notify();
     }
   }
 
   /** Closes the gate, and resolves when nothing runs. */
   async drain(): Promise<void> {
     this.closing.abort(new SottoError('closed', 'the client is shutting down'));
-    while (this.running > 0) await new Promise<void>((resolve) => this.waiting.push(resolve));
+    while (this.running > 0) await this.changes.next();
   }
 }
 

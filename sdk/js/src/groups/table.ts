@@ -1,7 +1,7 @@
 // The handles of a client's groups, and the events that tell the application of their changes.
 
 import type { Identity, Key } from '../crypto/identity.js';
-import { untilAborted } from '../util/abort.js';
+import { Changes } from '../util/changes.js';
 import type { Snapshot } from './driver.js';
 import { Group } from './group.js';
 import type { Event } from './machine/events.js';
@@ -23,7 +23,7 @@ export class GroupTable {
   private readonly snapshots = new Map<string, Snapshot>();
   private readonly joined = new Map<string, [GroupName, State]>();
   private readonly listed = new Map<string, Group>(); // those that have had a key
-  private readonly waiting = new Set<() => void>();
+  private readonly changes = new Changes();
 
   constructor(private readonly options: GroupTableOptions) {}
 
@@ -57,11 +57,8 @@ export class GroupTable {
   }
 
   /** Waits until a condition on the groups holds. */
-  async until(holds: () => boolean, signal: AbortSignal): Promise<void> {
-    while (!holds()) {
-      let wake!: () => void;
-      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
-    }
+  until(holds: () => boolean, signal: AbortSignal): Promise<void> {
+    return this.changes.until(holds, signal);
   }
 
   /** See Surroundings. */
@@ -80,7 +77,7 @@ export class GroupTable {
     if (hasEnded(next.state)) this.end(group, next.state);
     else if (next.state !== old?.state) await this.update(group, next.state, hasEnded(old?.state) ? undefined : cause);
     else if (next.released !== old.released) await this.options.onEpoch(group);
-    for (const wake of this.waiting) wake();
+    this.changes.notify();
   }
 
   private async update(group: Group, state: State, cause?: Event): Promise<void> {

@@ -2,6 +2,7 @@ import type { Letter } from '../letter.js';
 import type { Sender } from '../outbox/sender.js';
 import type { Capabilities } from '../session/capabilities.js';
 import type { Role } from '../session/role.js';
+import { Changes } from '../util/changes.js';
 import type { Work } from '../work.js';
 import type { Inbox } from './inbox.js';
 
@@ -21,7 +22,7 @@ export interface ListenersOptions {
 
 /** Passes letters to the listeners. A letter waits here while there is no listener, or its deadline cannot be checked yet. */
 export class Listeners {
-  private readonly waiting: (() => void)[] = [];
+  private readonly changes = new Changes();
 
   constructor(private readonly options: ListenersOptions) {}
 
@@ -31,7 +32,7 @@ export class Listeners {
 
   /** Has the waiting letters look again. Call it when a listener is added, the relay's time arrives, or the role changes. */
   wake(): void {
-    for (const wake of this.waiting.splice(0)) wake();
+    this.changes.notify();
   }
 
   async deliver(letter: Letter): Promise<'handled' | 'late' | 'closed'> {
@@ -45,7 +46,7 @@ export class Listeners {
         skip(letter);
         return 'handled';
       }
-      await new Promise<void>((resolve) => this.waiting.push(resolve));
+      await this.changes.next();
     }
     if (inbox.isClosed) return 'closed';
     letter.signal.throwIfAborted();

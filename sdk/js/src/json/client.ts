@@ -7,6 +7,7 @@ import { Credentials, type ExtraHeaders, type Token } from '../session/credentia
 import type { Identity, Key } from '../crypto/identity.js';
 import type { BoxCipher } from '../crypto/naclbox.js';
 import { asError, HeadersUnsupported, malformed, SottoError } from '../errors.js';
+import { Changes } from '../util/changes.js';
 import { Emitter } from '../util/events.js';
 import { matches } from '../subscription/filters.js';
 import { Pacer, sleep } from '../session/pacer.js';
@@ -113,7 +114,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
   private readonly games = new Map<string, { found(peer: string): void; waits: boolean }>(); // waits: the relay has answered
   private readonly url: string;
   private link: Link | undefined; // that is registered
-  private connected: (() => void)[] = []; // wait for that
+  private readonly linkChanges = new Changes();
   private sending: Promise<unknown> = Promise.resolve(); // in turn
   private running: Promise<SottoError> | undefined;
 
@@ -254,7 +255,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     for (const call of this.calls) await send(call.body);
     if (!link.open) return;
     this.link = link;
-    for (const wake of this.connected.splice(0)) wake();
+    this.linkChanges.notify();
     this.emit('connected', r);
   }
 
@@ -437,9 +438,7 @@ export class JsonClient extends Emitter<JsonClientEvents> {
     const stop = signal ? anySignal([signal, this.life.signal]) : this.life.signal;
     const turn = this.sending.then(async () => {
       await this.pacer.wait(size, stop);
-      while (this.link === undefined) {
-        await untilAborted(new Promise<void>((resolve) => this.connected.push(resolve)), stop);
-      }
+      while (this.link === undefined) await this.linkChanges.next(stop);
       this.link.send(m);
     });
     this.sending = turn.catch(() => undefined);

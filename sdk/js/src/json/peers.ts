@@ -2,6 +2,7 @@
 // that an address is seen with is pinned; another one never replaces it silently.
 
 import { base64, type Bytes, equal, fromBase64, isBytes, sha256 } from '../util/bytes.js';
+import { Changes } from '../util/changes.js';
 import { aRawKey, check } from '../util/check.js';
 import { checkWebCrypto } from '../util/platform.js';
 import { type BoxCipher, openBox, sealBox } from '../crypto/naclbox.js';
@@ -34,7 +35,7 @@ export class Peers {
   private readonly asked = new Set<string>(); // whom we have told our key to be told theirs
   private readonly told = new Map<string, number>(); // when we have told ours because they told theirs
   private readonly boxes = new Set<string>(); // that were made or opened, the oldest first
-  private waiting: (() => void)[] = [];
+  private readonly changes = new Changes();
 
   /** Keys are kept under names that begin with prefix. */
   constructor(
@@ -67,7 +68,7 @@ export class Peers {
     if (!(await this.storage.add(this.prefix + address, key.slice()))) {
       if (!equal((await this.lookup(address))!, key)) throw mismatch(address);
     }
-    for (const wake of this.waiting.splice(0)) wake();
+    this.changes.notify();
   }
 
   /** Forgets the key of an address: it has a new one, as somebody has made sure. */
@@ -77,7 +78,7 @@ export class Peers {
 
   /** Resolves when the next key is pinned. */
   changed(): Promise<void> {
-    return new Promise((resolve) => this.waiting.push(resolve));
+    return this.changes.next();
   }
 
   /** Notes that somebody is asked for a key. */

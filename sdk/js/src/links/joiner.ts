@@ -1,7 +1,8 @@
 // Keeps and repeats this identity's requests to join (spec invitations.md, "The newcomer").
 
-import { anySignal, untilAborted } from '../util/abort.js';
+import { anySignal } from '../util/abort.js';
 import { concat, equal, hex, random } from '../util/bytes.js';
+import { Changes } from '../util/changes.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError, withUnknownOutcome } from '../errors.js';
@@ -36,7 +37,7 @@ export class Joiner {
   private joins: Map<string, Join> | undefined;
   private readonly repeated = new Map<string, number>(); // when, by nonce
   private readonly lastLooks = new Map<string, 'running' | 'done'>(); // by nonce; see giveUp
-  private readonly waiting = new Set<() => void>();
+  private readonly changes = new Changes();
   private timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(private readonly client: Client, private readonly on: { joined(group: Group): void; refused(join: PendingJoin): void; change(): void }) {}
@@ -190,7 +191,7 @@ export class Joiner {
 
   /** Ends the waits that are over, and repeats the requests that are due. */
   wake(): void {
-    for (const f of this.waiting) f();
+    this.changes.notify();
     clearTimeout(this.timer);
     if (!this.client.connected || !this.wants()) return;
     const now = this.client.groupKeys.login.now();
@@ -288,8 +289,7 @@ export class Joiner {
       if (join === undefined) throw new SottoError('cancelled', 'the request to join was cancelled');
       if (join.refusal) throw refusalError(join.refusal);
       if (stopped) throw stopped;
-      let wake!: () => void;
-      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+      await this.changes.next(signal);
     }
     return this.client.group(group);
   }

@@ -7,6 +7,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, malformed, relayCode, SottoError } from '../errors.js';
 import type { LogLink, LogReply } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
+import { Changes } from '../util/changes.js';
 import { type Pacer, sleep } from './pacer.js';
 import { refusal } from './refusal.js';
 import { maxBuffered } from '../outbox/transmitter.js';
@@ -120,13 +121,13 @@ export class LogLinks {
   /** Why the client has stopped. */
   error: SottoError | undefined;
   link: Link | undefined; // the latest, which may have ended
-  private readonly waiting = new Set<() => void>();
+  private readonly changes = new Changes();
 
   constructor(private readonly pacer: Pacer) {}
 
   loggedIn(login: Login): LogLink {
     this.link = new Link(login, this.pacer);
-    for (const wake of this.waiting) wake();
+    this.changes.notify();
     return this.link;
   }
 
@@ -137,7 +138,7 @@ export class LogLinks {
 
   close(err: SottoError): void {
     this.error = err;
-    for (const wake of this.waiting) wake();
+    this.changes.notify();
   }
 
   /** See LogPort. */
@@ -146,8 +147,7 @@ export class LogLinks {
       signal?.throwIfAborted();
       if (this.error !== undefined) throw this.error;
       if (this.link === undefined || this.link === tried || this.link.signal.aborted) {
-        let wake!: () => void;
-        await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
+        await this.changes.next(signal);
         continue;
       }
       try {

@@ -1,6 +1,7 @@
 // The letters that have been handled, so that their repeats are dropped (spec native.md, "Delivery").
 
 import { asError, type SottoError } from '../errors.js';
+import { Changes } from '../util/changes.js';
 import type { Storage } from './storage.js';
 
 /**
@@ -42,7 +43,7 @@ export class Seen {
   private writing: Promise<unknown> | undefined; // ends when all the writes of batches so far have
   private unwritten = 0; // keys in the batch, or in a write that has not finished
   private running = 0; // letters between `begin` and `end`
-  private readonly waiting: (() => void)[] = [];
+  private readonly changes = new Changes();
 
   constructor(private readonly options: SeenOptions) {}
 
@@ -89,14 +90,14 @@ export class Seen {
   async begin(): Promise<void> {
     while (this.unwritten + this.running >= this.options.mayRepeat) {
       void this.flush();
-      await new Promise<void>((resolve) => this.waiting.push(resolve));
+      await this.changes.next();
     }
     this.running++;
   }
 
   end(): void {
     this.running--;
-    this.wake();
+    this.changes.notify();
   }
 
   /** Remembers the key of a running letter, and writes it later. */
@@ -125,7 +126,7 @@ export class Seen {
     this.remember(keys, name);
     await this.write(name, { version: 1, at: Date.now(), keys });
     this.unwritten -= keys.length;
-    this.wake();
+    this.changes.notify();
   }
 
   private async write(name: string, value: number | Batch): Promise<void> {
@@ -145,9 +146,5 @@ export class Seen {
       this.entries.delete(key);
       if (record !== undefined) this.options.storage.delete(record).catch(() => undefined); // the next client tries again
     }
-  }
-
-  private wake(): void {
-    for (const wake of this.waiting.splice(0)) wake();
   }
 }

@@ -1,7 +1,7 @@
 import { type Bytes, hex } from '../util/bytes.js';
 import type { Entry } from '../history/index.js';
 import { Assembler } from './assembler.js';
-import { Changes } from './changes.js';
+import { Changes } from '../util/changes.js';
 import { isEmptyUpdate, newBookmark } from './format.js';
 import { interrupted, lacksRoom } from './limits.js';
 import type { Appender } from './logs.js';

@@ -5,7 +5,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, MovedError, malformed, type SottoError } from '../errors.js';
 import type { Entry } from '../history/index.js';
 import { overflowLogs } from '../history/log.js';
-import { Changes } from './changes.js';
+import { Changes } from '../util/changes.js';
 import { Follower } from './follower.js';
 import { decodeNotice, hasMarker, Marker } from './format.js';
 import { interrupted, MiB } from './limits.js';

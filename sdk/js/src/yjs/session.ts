@@ -9,7 +9,7 @@ import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
 import { sleep } from '../session/pacer.js';
 import type { Edit } from './burst.js';
-import { Changes } from './changes.js';
+import { Changes } from '../util/changes.js';
 import { announce } from './compaction.js';
 import { Compactor } from './compactor.js';
 import { emptyUpdate, hasMarker, Marker, markerUpdate } from './format.js';

@@ -4,7 +4,7 @@ import { asError, MovedError, SottoError } from '../errors.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { sleep } from '../session/pacer.js';
 import { Burst, type Edit } from './burst.js';
-import { Changes } from './changes.js';
+import { Changes } from '../util/changes.js';
 import { announce } from './compaction.js';
 import type { Compactor } from './compactor.js';
 import { emptyUpdate, hasMarker, Marker } from './format.js';

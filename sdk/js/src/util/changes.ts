@@ -1,4 +1,4 @@
-import { untilAborted } from '../util/abort.js';
+import { untilAborted } from './abort.js';
 
 /** Lets tasks wait for conditions on a state whose changes are announced. */
 export class Changes {
@@ -10,11 +10,15 @@ export class Changes {
     this.waiting.clear();
   }
 
+  /** Waits for the next change. It rejects with the reason of the signal. */
+  next(signal?: AbortSignal): Promise<void> {
+    let wake!: () => void;
+    const changed = new Promise<void>((resolve) => this.waiting.add((wake = resolve)));
+    return signal ? untilAborted(changed, signal).finally(() => this.waiting.delete(wake)) : changed;
+  }
+
   /** Waits until a condition holds. It rejects with the reason of the signal. */
   async until(holds: () => unknown, signal: AbortSignal): Promise<void> {
-    while (!holds()) {
-      let wake!: () => void;
-      await untilAborted(new Promise<void>((resolve) => this.waiting.add((wake = resolve))), signal).finally(() => this.waiting.delete(wake));
-    }
+    while (!holds()) await this.next(signal);
   }
 }
