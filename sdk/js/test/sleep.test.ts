@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { sleep } from '../src/session/pacer.js';
+import { sleep } from '../src/util/timers.js';
 
 test('sleeping until a time long past does not wrap around, as the delays of browsers do', async (t) => {
   const timers = t.mock.method(globalThis, 'setTimeout');

@@ -4,7 +4,7 @@ import { onAbort } from '../util/abort.js';
 import type { Bytes } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Gate } from '../work.js';
 import { timedOut } from './caller.js';
 import {

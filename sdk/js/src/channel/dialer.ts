@@ -3,7 +3,7 @@
 import { onAbort, untilAborted } from '../util/abort.js';
 import { type Bytes, hex, random } from '../util/bytes.js';
 import { asError, relayCode, SottoError } from '../errors.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Connection } from './connection.js';
 import { DialerHandshake, Query, serviceEndpoint } from './handshake.js';
 import { Opener, Sealer } from './keys.js';

@@ -5,7 +5,7 @@ import { limitOf } from '../session/capabilities.js';
 import type { ChannelPort, Login, PortUser } from '../channelport.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { untilAborted } from '../util/abort.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { unsupported, whyUnavailable } from '../session/unsupported.js';
 import type { Frame } from '../wire/frame.js';
 import { openSize } from './handshake.js';

@@ -6,7 +6,7 @@ import type { Client } from '../client.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { Turns } from '../util/turns.js';
 import { Emitter } from '../util/events.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import {
   decodePart, encodePart, maxPartBytes, mergeParts, type Part, partCount, partOf, replaces, type Stamped,
 } from './mapformat.js';

@@ -5,7 +5,7 @@ import { type Bytes, equal, fromHex, fromUTF8, hex, utf8 } from '../util/bytes.j
 import type { CardSecret } from '../crypto/card.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { NoRecords, type RecordTable } from '../identityrecords/table.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { mayPass } from '../util/patience.js';
 import type { Session } from '../session/session.js';
 

@@ -16,7 +16,7 @@ import { derivedOpenKey, type OpenKey } from '../crypto/seal.js';
 import { clockSkew, isValid } from './contacts.js';
 import { asError, SottoError } from '../errors.js';
 import type { FormerCard, FormerCards } from './formercards.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { pauseIfBusy } from '../util/pause.js';
 import { type Backoff, mayPass } from '../util/patience.js';
 import { type Requests, textField } from '../session/requests.js';

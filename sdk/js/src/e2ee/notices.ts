@@ -15,7 +15,7 @@ import type { Outbox } from '../outbox/outbox.js';
 import type { Patience } from '../util/patience.js';
 import { type Receipt, receiptOf, type Sender } from '../outbox/sender.js';
 import { Turns } from '../util/turns.js';
-import { within } from '../outbox/waitbudget.js';
+import { within } from '../util/timers.js';
 
 /** As many as an inbox holds. Messages beyond that get their notice after the next login. */
 const maxWaiting = 10_000;

@@ -4,7 +4,7 @@ import { type Bytes, hex } from '../util/bytes.js';
 import { aSignal, aString, check, checkOptions } from '../util/check.js';
 import { SottoError } from '../errors.js';
 import { readURL } from '../util/input.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { describeRedirect } from '../session/redirect.js';
 import { openFrom, type OpenFileOptions, type SealedReader, type StoredFile } from './open.js';
 import { decodeRef, type FileRef, type RefFields } from './ref.js';

@@ -9,7 +9,7 @@ import { malformed, SottoError } from '../errors.js';
 import { unwrap } from '../util/input.js';
 import { disconnected } from '../session/loglinks.js';
 import type { LogLink, LogPort } from '../logport.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { unsupported } from '../session/unsupported.js';
 import { Conn, encodeRequest, Op } from './conn.js';
 import { decodeRef, type FileRef } from './ref.js';

@@ -5,7 +5,7 @@ import { type Bytes, utf8 } from '../util/bytes.js';
 import type { Key } from '../crypto/identity.js';
 import { malformed, SottoError } from '../errors.js';
 import { NoRecords, type RecordTable } from '../identityrecords/table.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import {
   type AcceptedRecord, decodeAccepted, emptyEntry, encodeAccepted, type Entry, isAccepted, isRequested, mergeAccepted, wasJoined,
 } from './acceptedrecord.js';

@@ -2,7 +2,7 @@
 // might make new ones.
 
 import { anySignal, untilAborted } from '../util/abort.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { GroupName } from './name.js';
 import type { GroupTable } from './table.js';
 

@@ -10,7 +10,7 @@ import { asError, SottoError } from '../errors.js';
 import type { RecordTable } from '../identityrecords/table.js';
 import type { Delivery } from '../inbound/inbox.js';
 import type { LogLink, LogPort, RosterView } from '../logport.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Patience } from '../util/patience.js';
 import type { Answer } from '../session/requests.js';
 import { markRefused } from '../store/refused.js';

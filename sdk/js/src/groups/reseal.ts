@@ -6,7 +6,7 @@ import type { Key } from '../crypto/identity.js';
 import { isLasting } from '../crypto/lastingcard.js';
 import { isAdminOf, type SignedRoster } from '../crypto/roster.js';
 import type { LogLink } from '../logport.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { mayPass } from '../util/patience.js';
 import type { LastingCards } from './lasting.js';
 import { nameOf } from './letters.js';

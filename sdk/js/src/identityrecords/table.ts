@@ -8,7 +8,7 @@ import type { Off } from '../util/events.js';
 import type { LogLinks } from '../session/loglinks.js';
 import type { LogLink } from '../logport.js';
 import { untilAborted } from '../util/abort.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Answer, Requests } from '../session/requests.js';
 import type { Session } from '../session/session.js';
 import type { Storage } from '../store/storage.js';

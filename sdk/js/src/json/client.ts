@@ -10,7 +10,8 @@ import { asError, HeadersUnsupported, malformed, SottoError } from '../errors.js
 import { Changes } from '../util/changes.js';
 import { Emitter } from '../util/events.js';
 import { matches } from '../subscription/filters.js';
-import { Pacer, sleep } from '../session/pacer.js';
+import { Pacer } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Gap } from '../subscription/publications.js';
 import { Records } from '../store/records.js';
 import { Retry } from '../session/retry.js';

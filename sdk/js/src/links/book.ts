@@ -6,7 +6,7 @@ import type { Client } from '../client.js';
 import { SottoError, withUnknownOutcome } from '../errors.js';
 import { maxData } from '../identityrecords/seal.js';
 import { NoRecords, NoRoom, type RecordTable } from '../identityrecords/table.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Storage } from '../store/storage.js';
 import { exclusively } from '../session/tabs.js';
 import {

@@ -8,7 +8,7 @@ import { SottoError } from '../errors.js';
 import { departureKind, hostedID, linkContent } from '../groups/letters.js';
 import { formatGroupName } from '../groups/name.js';
 import type { LogLink } from '../logport.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Frame } from '../wire/frame.js';
 import type { LinkLetter } from './format.js';
 

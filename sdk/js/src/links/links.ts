@@ -14,7 +14,7 @@ import { day, epoch, errorOf, has, isAdmin } from '../groups/machine/state.js';
 import { parseGroupName } from '../groups/name.js';
 import type { Delivery } from '../inbound/inbox.js';
 import { readKey, readURL } from '../util/input.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { tabChannel } from '../session/tabs.js';
 import { Turns } from '../util/turns.js';
 import { whyUnavailable } from '../session/unsupported.js';

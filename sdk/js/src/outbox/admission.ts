@@ -7,7 +7,8 @@ import type { Lane } from './lane.js';
 import { type Pending, recipientOf } from './message.js';
 import type { Outbox } from './outbox.js';
 import { noteProgress } from './refusal.js';
-import { isRunning, tooSlow, type Turn, WaitBudget, within } from './waitbudget.js';
+import { isRunning, tooSlow, type Turn, WaitBudget } from './waitbudget.js';
+import { within } from '../util/timers.js';
 
 /** This many letters about groups may wait for room at one recipient. */
 const maxHeldAboutGroups = 64;

@@ -3,7 +3,7 @@
 
 import { SottoError } from '../errors.js';
 import type { ListenerCall } from './message.js';
-import { untilAborted } from '../util/abort.js';
+import { within } from '../util/timers.js';
 
 // All times are in ms.
 const maxWaitForOne = 2000;
@@ -41,13 +41,6 @@ export function isRunning(call: ListenerCall | undefined): call is ListenerCall 
 export function tooSlow(refusal: SottoError): SottoError {
   return new SottoError(refusal.code, 'the recipient reads too slowly for a message listener to wait any longer; ' +
     `call retryAfter, drop the message, or send it after the listener has returned (${refusal.message})`, true);
-}
-
-/** Waits for p, but for no more than ms. */
-export async function within(ms: number, p: Promise<void>, signal?: AbortSignal): Promise<void> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const timeout = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
-  await untilAborted(Promise.race([p, timeout]), signal).finally(() => clearTimeout(timer));
 }
 
 export class WaitBudget {

@@ -9,7 +9,7 @@ import { type Key, keyBytes } from '../crypto/identity.js';
 import { asError, malformed, SottoError } from '../errors.js';
 import { onAbort, untilAborted } from '../util/abort.js';
 import { Turns } from '../util/turns.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { Code, newCode, parseCode } from './code.js';
 import { Deadline } from './deadline.js';
 import { Exchange, maxPurpose, type Party, PurposeError, Role, wrongCode } from './exchange.js';

@@ -5,6 +5,7 @@ import type { Identity } from '../crypto/identity.js';
 import { loadIdentity } from '../store/identitystore.js';
 import { Records } from '../store/records.js';
 import type { Storage } from '../store/storage.js';
+import { within } from '../util/timers.js';
 import { hintOf, type Invitation, Opener, type PushData, type PushedRequest, type PushHint, type PushMessage } from './open.js';
 import { defaultTitle, type PushRecord, recordName } from './record.js';
 
@@ -130,10 +131,8 @@ async function notify({ registration }: Scope, options: HandlePushOptions, event
     const how = { ...others, tag: others.tag ?? plain.tag, data: { sotto: 'click', url: target }, ...(event.notification && { navigate: target }) };
     await registration.showNotification(title || plain.title, how);
   };
-  let timer: ReturnType<typeof setTimeout> | undefined;
   const limit = patience + (options.connect?.keyTime ?? 0);
-  const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), limit)));
-  await Promise.race([choose(), late]).finally(() => clearTimeout(timer)).then(show).catch((err: unknown) => {
+  await within(limit, choose()).then(show).catch((err: unknown) => {
     console.error('sotto: showing only the title of a notification:', err);
     return show();
   });

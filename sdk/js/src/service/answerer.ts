@@ -7,7 +7,7 @@ import { Restarted } from '../channel/connection.js';
 import type { Client } from '../client.js';
 import type { Key } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { serviceName } from './envelope.js';
 import { type Destination, Room } from './room.js';
 

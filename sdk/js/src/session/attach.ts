@@ -5,7 +5,7 @@ import { base64, type Bytes, concat, u64, utf8 } from '../util/bytes.js';
 import type { Capabilities } from './capabilities.js';
 import { type Identity, type Key, keyBytes } from '../crypto/identity.js';
 import { asError, type SottoError } from '../errors.js';
-import { sleep } from './pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Requests } from './requests.js';
 
 /** How long a statement holds: as long as any may. */

@@ -1,6 +1,6 @@
 import { limitOf } from './capabilities.js';
 import { askBytes } from './heartbeat.js';
-import { untilAborted } from '../util/abort.js';
+import { sleep } from '../util/timers.js';
 import type { Answer } from './requests.js';
 
 /** Lets through so much a second, and so much at once. */
@@ -63,17 +63,5 @@ export class Pacer {
   reserve(frames: number, size: number): number {
     const pings = size < 1024 ? 0 : Math.min(1, size / askBytes); // the heartbeat adds these to an upload
     return Math.max(this.messages.take(frames + pings), this.bytes.take(size));
-  }
-}
-
-/** Waits. An abort ends that with its reason. */
-export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  let timer: ReturnType<typeof setTimeout>;
-  // Browsers cut a delay to 32 bits, which can turn a negative one into days.
-  const time = new Promise<void>((resolve) => (timer = setTimeout(resolve, Math.max(0, ms))));
-  try {
-    await untilAborted(time, signal);
-  } finally {
-    clearTimeout(timer!);
   }
 }

@@ -1,6 +1,6 @@
 import { anySignal } from '../util/abort.js';
 import { onEvents } from '../util/events.js';
-import { sleep } from './pacer.js';
+import { sleep } from '../util/timers.js';
 
 const stableConnection = 1000; // a connection that lasted this long resets the backoff
 

@@ -1,7 +1,7 @@
 import { anySignal } from '../util/abort.js';
 import { hex, random } from '../util/bytes.js';
 import { asError, SottoError } from '../errors.js';
-import { sleep } from './pacer.js';
+import { sleep } from '../util/timers.js';
 import { heldLocks, hold, isFrozen, onFreeze, tabChannel, tabID, tabsAt, untilFree } from './tabs.js';
 
 /** The primary tab loses its role if it leaves this many questions in a row unanswered, each for askTime ms. */

@@ -1,7 +1,7 @@
 // Coordination between the tabs and workers of one origin, with Web Locks.
 
 import { hex, random } from '../util/bytes.js';
-import { sleep } from './pacer.js';
+import { sleep } from '../util/timers.js';
 import { Turns } from '../util/turns.js';
 
 /** Returns the browser's lock manager. Recent versions of Node have one too, but no tabs. */

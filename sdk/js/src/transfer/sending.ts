@@ -8,7 +8,7 @@ import type { Key } from '../crypto/identity.js';
 import { asError, SottoError } from '../errors.js';
 import { withReason } from './filereason.js';
 import { type Pending, reaches } from '../outbox/message.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Handling, SendOptions } from '../outbox/sender.js';
 
 export interface SendFileOptions {

@@ -1,7 +1,8 @@
 // Repeats work after a failure that may pass, such as that of a database.
 
-import { anySignal, untilAborted } from './abort.js';
+import { anySignal } from './abort.js';
 import { asError, SottoError } from '../errors.js';
+import { sleep } from './timers.js';
 
 const firstPause = 500;
 const maxPause = 16_000;
@@ -34,10 +35,7 @@ export class Backoff {
   async pause(signal?: AbortSignal): Promise<void> {
     const ms = Math.min(Math.ceil(this.limit * (1 + Math.random()) / 2), this.timeout - this.paused);
     this.limit = Math.min(2 * this.limit, maxPause);
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const due = new Promise((resolve) => (timer = setTimeout(resolve, ms)));
-    await untilAborted(due, signal ? anySignal([signal, this.life]) : this.life).catch(() => undefined);
-    clearTimeout(timer);
+    await sleep(ms, signal ? anySignal([signal, this.life]) : this.life).catch(() => undefined);
     this.paused += ms;
   }
 }

@@ -7,7 +7,7 @@ import type { Group } from '../groups/group.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
 import { checkConnected, Wakeup } from '../history/source.js';
 import type { LogPort } from '../logport.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import type { Edit } from './burst.js';
 import { Changes } from '../util/changes.js';
 import { announce } from './compaction.js';

@@ -2,7 +2,7 @@ import * as Y from 'yjs';
 import { onAbort } from '../util/abort.js';
 import { asError, MovedError, SottoError } from '../errors.js';
 import { isReadOnly, readOnlyError } from '../history/readonly.js';
-import { sleep } from '../session/pacer.js';
+import { sleep } from '../util/timers.js';
 import { Burst, type Edit } from './burst.js';
 import { Changes } from '../util/changes.js';
 import { announce } from './compaction.js';
