@@ -8,7 +8,10 @@ import type { Queued, Work } from './work.js';
 /** How long `close` waits for queued messages, in ms. */
 const closePatience = 5000;
 
-/** Says what `Client.shutdown` could not finish. A message without a receipt may have arrived all the same. */
+/**
+ * Says what `Client.shutdown` could not finish, with the code and detail of the cause. A message without a receipt may have
+ * arrived all the same.
+ */
 export class ShutdownError extends SottoError {
   /** The listeners, handlers and calls such as `send` that had not returned, or else the callers that lacked an answer. */
   readonly running: number;
@@ -21,7 +24,8 @@ export class ShutdownError extends SottoError {
   constructor({ running, stored, dropped }: Left, cause: unknown) {
     const unfinished = `unfinished listeners, calls and answers: ${running}`;
     const counts = `${unfinished}, messages left in the storage: ${stored}, dropped: ${dropped}`;
-    super(cause instanceof SottoError ? cause.code : 'aborted', `incomplete shutdown (${counts}): ${asError(cause).message}`);
+    const { code, message, detail } = asError(cause);
+    super(cause instanceof SottoError ? code : 'aborted', `incomplete shutdown (${counts}): ${message}`, false, detail);
     this.running = running;
     this.stored = stored;
     this.dropped = dropped;

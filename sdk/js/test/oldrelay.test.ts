@@ -36,7 +36,9 @@ function withChallenge(payload: Bytes): WebSocketClass {
 }
 
 for (const [stated, challenge, refusal] of [
-  ['no', random(32), tooOld], ['a lower', numbered(protocolNumber - 1), tooOld], ['a higher', numbered(protocolNumber + 1), tooNew],
+  ['no', random(32), tooOld],
+  ['a lower', numbered(protocolNumber - 1), tooOld],
+  ['a higher', numbered(protocolNumber + 1), tooNew],
 ] as const) {
   test(`a relay with ${stated} protocol number ends the client with one error`, async () => {
     let dials = 0;
@@ -59,6 +61,7 @@ for (const [stated, challenge, refusal] of [
     await Promise.all(calls.map((call) => assert.rejects(call, refusal)));
     await assert.rejects(client.connect(), refusal);
     await assert.rejects(client.capabilities(), refusal);
+    await assert.rejects(client.shutdown(), { code: refusal.code, detail: refusal.detail, message: /incomplete shutdown/ });
     assert.deepEqual(ends.map(({ error, retryIn }) => [error.detail, retryIn]), [[refusal.detail, undefined]]);
     assert.deepEqual([dials, logins, errors], [1, [], []]);
   });
