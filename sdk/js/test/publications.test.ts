@@ -31,7 +31,8 @@ test('a gap is shared by the wildcard filters that overlap the reported one', ()
   for (const filter of filters) {
     for (const reported of filters) {
       const overlap = topics.some((topic) => matches(filter, topic) && matches(reported, topic));
-      assert.equal(sharesGap(filter, reported), filter === reported || (overlap && /[+#]/.test(filter)), `${filter} after a gap in ${reported}`);
+      const expected = filter === reported || (overlap && /[+#]/.test(filter));
+      assert.equal(sharesGap(filter, reported), expected, `${filter} after a gap in ${reported}`);
     }
   }
 });

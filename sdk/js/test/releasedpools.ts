@@ -1,4 +1,5 @@
-// Lets a release, from 68a70bdd on, write the jobs of a pool, envelopes, letters with letter keys, and the record of former cards.
+// Lets a release, from 68a70bdd on, write the jobs of a pool, envelopes, letters with letter keys, and the record of former
+// cards.
 
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';

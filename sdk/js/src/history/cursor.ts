@@ -1,6 +1,8 @@
 // Positions in a log (spec logs.md, "Cursors").
 
-import { base64url, type Bytes, concat, crc32, equal, fromBase64url, fromHex, hex, isZero, u16, u32, u64, view } from '../util/bytes.js';
+import {
+  base64url, type Bytes, concat, crc32, equal, fromBase64url, fromHex, hex, isZero, u16, u32, u64, view,
+} from '../util/bytes.js';
 import { malformed } from '../errors.js';
 import { type Counter, maxRecent, maxRuns, type Progress } from './progress.js';
 

@@ -177,7 +177,9 @@ export class Transmitter {
     outbox.settle(p);
   }
 
-  /** Takes the read receipt of a letter that was not in the outbox, such as an earlier client's, so that it can answer a repeat. */
+  /**
+   * Takes the read receipt of a letter that was not in the outbox, such as an earlier client's, so that it can answer a repeat.
+   */
   private async lateRead(recipient: Bytes, id: Bytes, proof: Bytes): Promise<void> {
     const { outbox } = this.options;
     if (!(await this.isProven(recipient, id, proof))) return;

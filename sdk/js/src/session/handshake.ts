@@ -30,7 +30,8 @@ function checkNumber(challenge: Bytes): void {
   const isStated = equal(challenge.subarray(0, numberMarker.length), utf8(numberMarker));
   const number = isStated ? view(challenge).getUint16(numberMarker.length) : 0;
   if (number < protocolNumber) {
-    throw new SottoError('unsupported-version', 'the relay is too old for this client; upgrade the relay', false, 'relay-too-old');
+    const message = 'the relay is too old for this client; upgrade the relay';
+    throw new SottoError('unsupported-version', message, false, 'relay-too-old');
   }
   if (number > protocolNumber) {
     throw new SottoError('unsupported-version', 'this client is too old for the relay; upgrade it', false, 'client-too-old');
