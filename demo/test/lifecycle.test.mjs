@@ -75,6 +75,20 @@ async function openTab(context, { json = false } = {}) {
   return tab;
 }
 
+/** Opens a tab with a `client` of the latest release, and notes in `refusal` why it could not connect. */
+async function openReleasedTab(context) {
+  const tab = await context.newPage();
+  await tab.goto(site.url);
+  await tab.evaluate((await bundle(page, {}, checkOut(releases.at(-1), 'sdk/js/src'))).outputFiles[0].text);
+  tab.refusal = await tab.evaluate(async () => {
+    const storage = new sotto.IndexedDBStorage();
+    const identity = await sotto.loadOrCreateIdentity(storage);
+    window.client = new sotto.Client({ url: `ws://${location.host}/brep`, storage, identity });
+    return client.connect().catch((err) => err.message);
+  });
+  return tab;
+}
+
 /** Stops a tab in either way, and returns a function that wakes it. */
 const stop = {
   async frozen(tab) {
@@ -249,20 +263,20 @@ describe('in Chromium', { skip: !existsSync(browser) }, () => {
 
   test("a tab with the released SDK is refused, and leaves the storage's role to a current one", async (t) => {
     const { context, send } = await twoUsers(t);
-    const released = await context.newPage();
-    await released.goto(site.url);
-    await released.evaluate((await bundle(page, {}, checkOut(releases.at(-1), 'sdk/js/src'))).outputFiles[0].text);
-    const refusal = await released.evaluate(async () => {
-      const storage = new sotto.IndexedDBStorage();
-      window.client = new sotto.Client({ url: `ws://${location.host}/brep`, storage, identity: await sotto.loadOrCreateIdentity(storage) });
-      return client.connect().catch((err) => err.message);
-    });
-    assert.match(refusal, /^denied: the client is too old for the relay/);
+    const released = await openReleasedTab(context);
+    assert.match(released.refusal, /^denied: the client is too old for the relay/);
 
     const current = await openTab(context);
     assert.equal(current.key, await released.evaluate('client.key'));
     await send(current, 'one', 'read');
     assert.deepEqual([await got(current), await current.evaluate('client.secondary')], [['one'], false]);
+  });
+
+  test("a tab with the released SDK does not take the storage's role beside a current one", async (t) => {
+    const { context } = await twoUsers(t);
+    const current = await openTab(context);
+    const released = await openReleasedTab(context);
+    assert.deepEqual([await current.evaluate('client.secondary'), await released.evaluate('client.secondary')], [false, true]);
   });
 
   test('json: the first tab returns while the second one is frozen, and waits again when that wakes', async (t) => {

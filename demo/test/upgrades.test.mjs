@@ -1,5 +1,5 @@
 // Pages from 0536fc56 on store data about deletions, receipts, blocked contacts and leaving, and those from 68a70bdd on about
-// refused edits. It must still take effect after an upgrade.
+// refused edits and blocks that the relay has not been told of. It must still take effect after an upgrade.
 
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -175,6 +175,24 @@ for (const release of releasesFrom('0536fc56')) {
     });
 
     if (!releasesFrom('68a70bdd').includes(release)) return;
+
+    test('the relay is told of a block that was made without a connection', async (t) => {
+      const old = await Installation.start(t, chromium, release);
+      const seed = new Uint8Array(32).fill(8);
+      const ann = await old.person();
+      const bob = await old.program({ identity: await old.sdk.Identity.fromSeed(seed.slice()) });
+      await ann.add(bob, 'Bob');
+      await ann.disconnect(`chats/${bob.key}`);
+      await ann.click('Details');
+      await ann.click('Block');
+      await until(async () => (await records(ann, 'block-untold-v1')).length === 1);
+
+      await old.upgrade();
+      await ann.open();
+      await until(async () => (await records(ann, 'block-untold-v1')).length === 0);
+      const bobNow = await programAt(t, sdk, old.relay, { identity: await sdk.Identity.fromSeed(seed) });
+      await assert.rejects(bobNow.send(ann.key, 'after the block'), { code: 'denied' });
+    });
 
     test('a message and an edit that were refused at a removal wait for "Send again"', async (t) => {
       const old = await Installation.start(t, chromium, release);

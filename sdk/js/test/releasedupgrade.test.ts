@@ -38,12 +38,13 @@ import { type Editor, editors, writeRefusedEdits, type WrittenByEditors } from '
 import { writeMoveRecords, type WrittenByMove } from './releasedmoves.js';
 import { jobHeaders, type Peer, writePoolRecords, type WrittenWithPools } from './releasedpools.js';
 import { type ReleasedRelay, releases, releasesFrom, startReleasedRelay } from './releasedprograms.js';
+import { writePassedRefusal } from './releasedrefusals.js';
 import { attachment, pushFlags, type Role, writeRecords, type Written } from './releasedwriter.js';
 import { edit } from './yjskit.js';
 
 type NewClient = (options: Partial<ClientOptions> & { identity: Identity }) => Client | Promise<Client>;
 type Writer<W> = (sdk: FullSDK, relay: ReleasedRelay, service: PushService, dir: string) => Promise<W>;
-type StorageName = Role | Device | Party | Peer | Editor | 'mover';
+type StorageName = Role | Device | Party | Peer | Editor | 'mover' | 'asker';
 
 /** Connects a client to its storage in a directory. */
 async function resume(t: TestContext, dir: string, role: StorageName, create: NewClient) {
@@ -405,7 +406,8 @@ for (const commit of releasesFrom('68a70bdd')) {
       'first at the relay', 'second at the relay', 'first in the outbox', 'second in the outbox',
     ]);
 
-    const newDevice = await newClient(relay, { identity: await parseRecoveryKey(written.recoveryKeys.sharer), sharedIdentity: true });
+    const sharer = await parseRecoveryKey(written.recoveryKeys.sharer);
+    const newDevice = await newClient(relay, { identity: sharer, sharedIdentity: true });
     const inherited = collect(newDevice, 'message');
     await until(() => inherited.length > 0);
     assert.equal(inherited[0]!.text, 'to the former card');
@@ -451,5 +453,13 @@ for (const commit of releasesFrom('68a70bdd')) {
     await second.provider.sendAgain();
     await until(() => first.doc.getMap('edits').has('closed'));
     assert.deepEqual(first.doc.getMap('edits').toJSON(), { open: 'edited', closed: 'edited' });
+  });
+
+  test(`a refusal that a device of ${commit} has passed on reaches the asking device after an upgrade`, async (t) => {
+    const { dir, relay } = await upgraded(t, commit, writePassedRefusal);
+    const { links, errors } = await resume(t, dir, 'asker', (options) => idleClient(relay, { ...options, sharedIdentity: true }));
+    const [pending] = await links.pending();
+    await assert.rejects(pending!.wait(AbortSignal.timeout(20_000)), { reason: 'declined' });
+    assert.deepEqual(errors, []);
   });
 }
