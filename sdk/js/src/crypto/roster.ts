@@ -1,7 +1,8 @@
 // The signed member lists of groups, and their key blocks (spec groups.md, "Rosters").
 
-import { type Bytes, concat, equal, fromHex, hex, isZero, sha256, u16, u32, utf8, view } from '../util/bytes.js';
+import { type Bytes, concat, equal, fromHex, hex, isZero, sha256, u16, u32, utf8 } from '../util/bytes.js';
 import { malformed, SottoError } from '../errors.js';
+import { FieldReader } from '../util/fields.js';
 import { type Identity, type Key, keyBytes } from './identity.js';
 import { verify } from './verify.js';
 
@@ -158,7 +159,7 @@ export function encodeKeyBlock({ earlier, frames }: KeyBlock): Bytes {
 export function decodeKeyBlock(b: Bytes): KeyBlock {
   const r = new Reader(b);
   const block: KeyBlock = { earlier: r.next(r.u32()), frames: [] };
-  while (r.at < b.length) {
+  while (r.hasMore) {
     if (block.frames.push(r.next(r.u16())) > maxMembers + 1) throw malformed('the key block has too many frames');
   }
   return block;
@@ -197,23 +198,10 @@ export async function decodeEvidence(b: Bytes): Promise<{ roster: SignedRoster; 
   return { roster, removals };
 }
 
-/** Takes fields from bytes, and throws at their end. */
-class Reader {
-  at = 0;
-
-  constructor(private readonly b: Bytes) {}
-
-  next(n: number): Bytes {
-    if (this.at + n > this.b.length) throw malformed('the roster is truncated');
-    return this.b.slice(this.at, (this.at += n));
-  }
-
-  u16(): number {
-    return view(this.next(2)).getUint16(0);
-  }
-
-  u32(): number {
-    return view(this.next(4)).getUint32(0);
+/** Takes the fields of a roster. */
+class Reader extends FieldReader {
+  constructor(b: Bytes) {
+    super(b, () => malformed('the roster is truncated'));
   }
 
   key(): Key {

@@ -4,6 +4,7 @@
 import { type Bytes, concat, equal, fromUTF8, hex, u16, u32, u64, utf8, view } from '../util/bytes.js';
 import { keyBytes } from '../crypto/identity.js';
 import { SottoError } from '../errors.js';
+import { FieldReader } from '../util/fields.js';
 import { decodeTerms, demoPage, encodeTerms, linkID } from './format.js';
 import { type Applicant, isForgotten, maxDelay, type Offer, type StoredOffer, termsOf, used } from './rules.js';
 
@@ -88,29 +89,22 @@ export function encodeRecord(offers: Offer[], size: number, now: number): { data
 }
 
 /** Takes the fields of a record, and throws if they are invalid. */
-class Reader {
-  constructor(public rest: Bytes) {}
-
-  bytes(size: number): Bytes {
-    if (size > this.rest.length) throw new UnknownRecord();
-    const b = this.rest.slice(0, size);
-    this.rest = this.rest.subarray(size);
-    return b;
+class Reader extends FieldReader {
+  constructor(b: Bytes) {
+    super(b, () => new UnknownRecord());
   }
 
-  u8 = (): number => this.bytes(1)[0]!;
-  u16 = (): number => view(this.bytes(2)).getUint16(0);
-  u32 = (): number => view(this.bytes(4)).getUint32(0);
-  time = (): number => Number(view(this.bytes(8)).getBigUint64(0));
+  u8 = (): number => this.next(1)[0]!;
+  time = (): number => Number(view(this.next(8)).getBigUint64(0));
 
   text(size: number): string {
-    const text = fromUTF8(this.bytes(size));
+    const text = fromUTF8(this.next(size));
     if (text === undefined) throw new UnknownRecord();
     return text;
   }
 
   offer(): Offer {
-    const terms = decodeTerms(this.bytes(this.u16()));
+    const terms = decodeTerms(this.next(this.u16()));
     return {
       version: 1, terms: { ...terms, expires: terms.expires.getTime() }, copied: true, shared: true,
       page: this.text(this.u16()),
@@ -125,7 +119,7 @@ class Reader {
   }
 
   private applicant(): Applicant {
-    const key = hex(this.bytes(32));
+    const key = hex(this.next(32));
     const revision = this.u32();
     const flags = this.u8();
     return {
@@ -133,7 +127,7 @@ class Reader {
       waiting: (flags & waitingFlag) !== 0, counted: (flags & countedFlag) !== 0, declined: (flags & declinedFlag) !== 0,
       asked: this.time(),
       rested: this.time(),
-      nonce: this.bytes(8),
+      nonce: this.next(8),
       name: this.text(this.u8()),
     };
   }
@@ -145,7 +139,7 @@ export function decodeRecord(b: Bytes): Offer[] {
   const reader = new Reader(b.subarray(1));
   const offers: Offer[] = [];
   try {
-    while (reader.rest.length > 0) offers.push(reader.offer());
+    while (reader.hasMore) offers.push(reader.offer());
   } catch {
     throw new UnknownRecord();
   }
