@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/handshake"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/netconn"
 	"github.com/sotto-relay/sotto/internal/wire"
@@ -187,7 +188,7 @@ func shakeHands(conn transport.Conn, o *ClientOptions) (_ handshake.Relay, heard
 			if isV2 := f.Sender != [32]byte{}; first && isV2 {
 				reply.Flags |= o.loginFlags()
 			}
-			if err := writeAll(conn, [][]byte{reply.Append(nil)}); err != nil {
+			if err := connwrite.All(conn, transport.Binary, [][]byte{reply.Append(nil)}, writeTimeout); err != nil {
 				return handshake.Relay{}, true, err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -304,7 +305,7 @@ func (q *sendQueue) write() {
 	defer q.writer.Done()
 	for q.take() {
 		q.vecs = q.out.vecs(q.vecs[:0])
-		err := writeAll(q.conn, q.vecs)
+		err := connwrite.All(q.conn, transport.Binary, q.vecs, writeTimeout)
 		clear(q.vecs)
 		if err != nil {
 			q.fail(err)
@@ -353,20 +354,4 @@ func (q *sendQueue) fail(err error) {
 	q.broken, q.batch, q.acks = err, sendBatch{}, nil
 	q.hasAcks = false
 	q.room.Fire()
-}
-
-// writeAll writes messages. It fails when the medium takes nothing for
-// writeTimeout, stretched by what it may have buffered.
-func writeAll(conn transport.Conn, msgs [][]byte) error {
-	for len(msgs) > 0 {
-		if err := conn.SetWriteDeadline(deadline.ForWrite(conn, writeTimeout)); err != nil {
-			return err
-		}
-		n, err := conn.Write(transport.Binary, msgs)
-		if err != nil {
-			return err
-		}
-		msgs = msgs[n:]
-	}
-	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
 )
@@ -165,14 +166,7 @@ func (s *messageSide) read() (transport.Kind, []byte, error) {
 }
 
 func (s *messageSide) write(k transport.Kind, b []byte, _ *Faults) error {
-	for msgs := [][]byte{b}; len(msgs) > 0; {
-		n, err := s.conn.Write(k, msgs)
-		if err != nil {
-			return err
-		}
-		msgs = msgs[n:]
-	}
-	return nil
+	return connwrite.All(s.conn, k, [][]byte{b}, connwrite.NoTimeout)
 }
 
 func (s *messageSide) close(err error) {

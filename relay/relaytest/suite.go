@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/transport"
 	"github.com/sotto-relay/sotto/transport/pipe"
@@ -219,14 +220,7 @@ func (l *line) texts() []string {
 
 // put writes one message.
 func (l *line) put(k transport.Kind, msg []byte) error {
-	for msgs := [][]byte{msg}; len(msgs) > 0; {
-		n, err := l.conn.Write(k, msgs)
-		if err != nil {
-			return err
-		}
-		msgs = msgs[n:]
-	}
-	return nil
+	return connwrite.All(l.conn, k, [][]byte{msg}, connwrite.NoTimeout)
 }
 
 // say sends messages with the numbers from to to-1 to somebody.

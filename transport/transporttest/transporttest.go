@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/internal/testenv/watchdog"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -127,14 +128,7 @@ func (traits Traits) letter(k transport.Kind, size int) letter {
 
 // send writes messages of one kind, calling Write as often as it takes.
 func send(c transport.Conn, k transport.Kind, msgs ...[]byte) error {
-	for len(msgs) > 0 {
-		n, err := c.Write(k, msgs)
-		if err != nil {
-			return err
-		}
-		msgs = msgs[n:]
-	}
-	return nil
+	return connwrite.All(c, k, msgs, connwrite.NoTimeout)
 }
 
 func sendLetters(c transport.Conn, letters ...letter) error {

@@ -60,6 +60,7 @@ var allowed = []struct {
 	{[]string{"relay/internal/delivery", "relay/internal/clustered", "relay/dialect/brep"}, []string{"relay/internal/standby"}},
 	{[]string{"relay/internal/pool"}, []string{"relay/internal/sendq", "relay/internal/putretry"}},
 	{[]string{"relay/internal/delivery", "relay/internal/host", "relay/dialect/brep"}, []string{"relay/internal/pool"}},
+	{[]string{"internal/connwrite"}, []string{"transport"}},
 	{[]string{"internal/poolstore"}, []string{"inbox"}},
 	{[]string{"relay/metrics"}, []string{"inbox"}},
 	{[]string{"internal/wire/poolwire"}, []string{"frame"}},

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/frame"
-	"github.com/sotto-relay/sotto/internal/deadline"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
 )
@@ -346,15 +346,7 @@ func (c *Client) tell(msgs ...[]byte) {
 }
 
 func write(conn transport.Conn, msgs [][]byte) error {
-	for len(msgs) > 0 {
-		_ = conn.SetWriteDeadline(deadline.ForWrite(conn, writeTimeout))
-		n, err := conn.Write(transport.Binary, msgs)
-		if err != nil {
-			return err
-		}
-		msgs = msgs[n:]
-	}
-	return nil
+	return connwrite.All(conn, transport.Binary, msgs, writeTimeout)
 }
 
 // Send seals m and writes it, waiting for a connection if necessary. A nil error means that the

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sotto-relay/sotto/internal/chans"
+	"github.com/sotto-relay/sotto/internal/connwrite"
 	"github.com/sotto-relay/sotto/internal/deadline"
 	"github.com/sotto-relay/sotto/internal/retry"
 	"github.com/sotto-relay/sotto/transport"
@@ -21,16 +22,12 @@ func (c *Client) run() {
 		c.in.close(c.Err())
 		close(c.done)
 	}()
-	var established, wasRejected bool
+	var wasRejected bool
 	loop := retry.Loop{Backoff: retry.Backoff{Min: c.o.BackoffMin, Max: c.o.BackoffMax}}
 	err := loop.Run(c.life, func() retry.Result {
 		began := time.Now()
 		registered, err := c.connect()
-		select {
-		case <-c.online:
-			established = true
-		default:
-		}
+		established := chans.Poll(c.online)
 		rejected := errors.Is(err, transport.ErrRejected) || errors.Is(err, transport.ErrInvalidAddress)
 		if c.life.Err() != nil || !c.o.Reconnect || isFinal(err) || rejected && !established {
 			return retry.Stop(err)
@@ -268,15 +265,7 @@ func (l *clientLink) dress(msg []byte) []byte {
 func (l *clientLink) write(msg []byte) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	for {
-		if err := l.conn.SetWriteDeadline(deadline.ForWrite(l.conn, clientWriteTimeout)); err != nil {
-			return err
-		}
-		n, err := l.conn.Write(transport.Text, [][]byte{msg})
-		if n > 0 || err != nil {
-			return err
-		}
-	}
+	return connwrite.All(l.conn, transport.Text, [][]byte{msg}, clientWriteTimeout)
 }
 
 // say writes a message that nobody waits for.
