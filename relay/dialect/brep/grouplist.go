@@ -11,9 +11,6 @@ import (
 
 // listGroups implements spec logs.md, "Listing groups".
 func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	var after string
 	if q.in.Get("after") != nil {
 		if after, err = q.text("after"); err != nil {
@@ -33,9 +30,6 @@ func (h requestHandler) listGroups(_ context.Context, q *request) (err error) {
 
 // logRoom implements the request of spec logs.md, "Room".
 func (h requestHandler) logRoom(_ context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	room, err := h.logSession().Room()
 	if err == nil {
 		answer, _ := json.Marshal(room) // it has only strings

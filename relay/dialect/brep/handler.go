@@ -41,9 +41,21 @@ type requestState struct {
 	keepsUp atomic.Bool // see set_pace; unlike the rest, it is read by publishers at any time
 }
 
-// methodFor returns the method for a verb, or nil. A method that returns no error has answered the
-// request, or will do so when the mesh has replied.
-func methodFor(verb string) func(requestHandler, context.Context, *request) error {
+// A method carries out a request. If it returns no error, it has answered the request, or will do so when the mesh has replied.
+type method func(requestHandler, context.Context, *request) error
+
+// needsLogs returns a method that calls do if the relay keeps logs, and otherwise refuses the request.
+func needsLogs(do method) method {
+	return func(h requestHandler, ctx context.Context, q *request) error {
+		if !h.keepsLogs() {
+			return unavailable(h.whyNoLogs())
+		}
+		return do(h, ctx, q)
+	}
+}
+
+// methodFor returns the method for a verb, or nil.
+func methodFor(verb string) method {
 	switch verb {
 	case "capabilities":
 		return requestHandler.capabilities
@@ -66,9 +78,9 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 	case "get_card":
 		return requestHandler.getCard
 	case logs.PutLastingVerb:
-		return requestHandler.putLastingCard
+		return needsLogs(requestHandler.putLastingCard)
 	case logs.GetLastingVerb:
-		return requestHandler.getLastingCards
+		return needsLogs(requestHandler.getLastingCards)
 	case "block", "unblock", "reserve", "unreserve":
 		return requestHandler.changeList
 	case "is_blocked":
@@ -90,17 +102,17 @@ func methodFor(verb string) func(requestHandler, context.Context, *request) erro
 	case "attach":
 		return requestHandler.attach
 	case logs.GroupsVerb:
-		return requestHandler.listGroups
+		return needsLogs(requestHandler.listGroups)
 	case logs.LeaveVerb:
-		return requestHandler.leaveGroup
+		return needsLogs(requestHandler.leaveGroup)
 	case logs.HasLeftVerb:
-		return requestHandler.hasLeft
+		return needsLogs(requestHandler.hasLeft)
 	case logs.PutMoveVerb:
-		return requestHandler.putMove
+		return needsLogs(requestHandler.putMove)
 	case logs.GetMoveVerb:
-		return requestHandler.getMove
+		return needsLogs(requestHandler.getMove)
 	case logs.RoomVerb:
-		return requestHandler.logRoom
+		return needsLogs(requestHandler.logRoom)
 	case pushwire.PutVerb:
 		return requestHandler.putPush
 	case pushwire.ListsVerb:

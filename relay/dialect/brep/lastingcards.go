@@ -24,9 +24,6 @@ const lastingBucket = "brep-lasting-cards-v1"
 // putLastingCard keeps the lasting card of the session's identity. All of its devices make the same one, apart from
 // the signature, so this needs no lock.
 func (h requestHandler) putLastingCard(ctx context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	text, err := q.text("card")
 	if err != nil {
 		return err
@@ -74,9 +71,6 @@ func (h requestHandler) storeLastingCard(ctx context.Context, encoded []byte, kn
 
 // getLastingCards returns the lasting cards that the relay has of some keys.
 func (h requestHandler) getLastingCards(ctx context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	keys, err := logs.DecodeGetLastingRequest(&q.in)
 	if err != nil {
 		return &relay.Refusal{Code: relay.CodeMalformed, Reason: err.Error()}

@@ -10,9 +10,6 @@ import (
 // This file implements the requests of spec logs.md, "Leaving".
 
 func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	group, epoch, err := logs.DecodeLeaveRequest(&q.in)
 	if err != nil {
 		return invalidField(err)
@@ -25,9 +22,6 @@ func (h requestHandler) leaveGroup(_ context.Context, q *request) error {
 }
 
 func (h requestHandler) hasLeft(_ context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	group, key, err := logs.DecodeHasLeftRequest(&q.in)
 	if err != nil {
 		return invalidField(err)

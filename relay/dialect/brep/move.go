@@ -9,9 +9,6 @@ import (
 // This file implements the requests of spec logs.md, "Moves".
 
 func (h requestHandler) putMove(_ context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	move, err := logs.DecodeMove(&q.in)
 	if err != nil {
 		return invalidField(err)
@@ -24,9 +21,6 @@ func (h requestHandler) putMove(_ context.Context, q *request) error {
 }
 
 func (h requestHandler) getMove(_ context.Context, q *request) error {
-	if !h.keepsLogs() {
-		return unavailable(h.whyNoLogs())
-	}
 	group, err := logs.DecodeGetMoveRequest(&q.in)
 	if err != nil {
 		return invalidField(err)
