@@ -92,6 +92,22 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("sotto_"+name, help, labels, nil)
 }
 
+// descriptions lists the metrics of a collector, which embeds it to get a Describe method.
+type descriptions []*prometheus.Desc
+
+// add describes one more metric.
+func (ds *descriptions) add(name, help string, labels ...string) *prometheus.Desc {
+	d := desc(name, help, labels...)
+	*ds = append(*ds, d)
+	return d
+}
+
+func (ds descriptions) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range ds {
+		ch <- d
+	}
+}
+
 func counter(name, help string, value func(*relay.Stats) float64) plain {
 	return plain{desc(name, help), prometheus.CounterValue, value}
 }

@@ -12,25 +12,19 @@ import (
 
 // NewFiles returns the collector of the sotto_file_* metrics. It reports nothing for a server without Files.
 func NewFiles(s *relay.Server) prometheus.Collector {
-	return fileCollector{
-		server:      s,
-		stored:      desc("file_stored", "Stored files, including unfinished ones. A cluster shares them."),
-		room:        desc("file_room_bytes", "The room for all stored files."),
-		roomUsed:    desc("file_room_used_bytes", "How much of their room stored files take."),
-		transferred: desc("file_transferred_bytes_total", "Bytes of files that this server has stored or sent.", "direction"),
-		failures:    desc("file_failures_total", "Failures of this server to access the contents or records of files."),
-	}
+	c := fileCollector{server: s}
+	c.stored = c.add("file_stored", "Stored files, including unfinished ones. A cluster shares them.")
+	c.room = c.add("file_room_bytes", "The room for all stored files.")
+	c.roomUsed = c.add("file_room_used_bytes", "How much of their room stored files take.")
+	c.transferred = c.add("file_transferred_bytes_total", "Bytes of files that this server has stored or sent.", "direction")
+	c.failures = c.add("file_failures_total", "Failures of this server to access the contents or records of files.")
+	return c
 }
 
 type fileCollector struct {
+	descriptions
 	server                                        *relay.Server
 	stored, room, roomUsed, transferred, failures *prometheus.Desc
-}
-
-func (c fileCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.stored, c.room, c.roomUsed, c.transferred, c.failures} {
-		ch <- d
-	}
 }
 
 func (c fileCollector) Collect(ch chan<- prometheus.Metric) {

@@ -15,35 +15,27 @@ import (
 // NewLogs returns the collector of the sotto_log_* metrics. Each collection asks the server's store for
 // the size of the logs, and leaves that out if there is no answer within two seconds.
 func NewLogs(s *relay.Server) prometheus.Collector {
-	return logCollector{
-		server:    s,
-		appended:  desc("log_appended_total", "Entries that this server has stored in the logs of groups."),
-		snapshots: desc("log_snapshots_total", "Snapshots that this server has stored."),
-		deletions: desc("log_deletions_total", "Deletions of entries that this server has stored."),
-		reads:     desc("log_reads", "Reads of logs in progress, including those that wait for new entries."),
-		entries:   desc("log_entries", "Entries, snapshots and rosters in the store, which a cluster shares."),
-		bytes:     desc("log_bytes", "The size of the entries, snapshots and rosters in the store."),
-		room:      desc("log_room_bytes", "The room for all logs, which is half of the store."),
-		roomUsed:  desc("log_room_used_bytes", "How much of their room logs take, including the store's overhead."),
-		full:      desc("log_full", "1 while the room for logs is so full that only small ones can grow, or none."),
-		refused:   desc("log_refused_total", "Writes to logs that this server has refused for lack of room.", "reason"),
-		filling:   desc("filling", "1 while the store, the room for logs or files, or one chat is nearly full.", "what"),
-	}
+	c := logCollector{server: s}
+	c.appended = c.add("log_appended_total", "Entries that this server has stored in the logs of groups.")
+	c.snapshots = c.add("log_snapshots_total", "Snapshots that this server has stored.")
+	c.deletions = c.add("log_deletions_total", "Deletions of entries that this server has stored.")
+	c.reads = c.add("log_reads", "Reads of logs in progress, including those that wait for new entries.")
+	c.entries = c.add("log_entries", "Entries, snapshots and rosters in the store, which a cluster shares.")
+	c.bytes = c.add("log_bytes", "The size of the entries, snapshots and rosters in the store.")
+	c.room = c.add("log_room_bytes", "The room for all logs, which is half of the store.")
+	c.roomUsed = c.add("log_room_used_bytes", "How much of their room logs take, including the store's overhead.")
+	c.full = c.add("log_full", "1 while the room for logs is so full that only small ones can grow, or none.")
+	c.refused = c.add("log_refused_total", "Writes to logs that this server has refused for lack of room.", "reason")
+	c.filling = c.add("filling", "1 while the store, the room for logs or files, or one chat is nearly full.", "what")
+	return c
 }
 
 type logCollector struct {
+	descriptions
 	server                                     *relay.Server
 	appended, snapshots, reads, entries, bytes *prometheus.Desc
 	room, roomUsed, full, refused, filling     *prometheus.Desc
 	deletions                                  *prometheus.Desc
-}
-
-func (c logCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{
-		c.appended, c.snapshots, c.reads, c.entries, c.bytes, c.room, c.roomUsed, c.full, c.refused, c.filling, c.deletions,
-	} {
-		ch <- d
-	}
 }
 
 func (c logCollector) Collect(ch chan<- prometheus.Metric) {

@@ -14,26 +14,20 @@ import (
 // server's store for the number of dead jobs, if the store is an [inbox.Meter], and for the waiting jobs of pools
 // without workers. A figure that the store does not deliver within two seconds is left out.
 func NewPools(s *relay.Server) prometheus.Collector {
-	return poolCollector{
-		server:  s,
-		workers: desc("pool_workers", "Workers of pools that are connected to this server."),
-		jobs:    desc("pool_jobs", "Jobs of the pools that have had workers at this server, by state.", "state"),
-		oldest:  desc("pool_oldest_running_seconds", "For how long a worker at this server has had its job, at most."),
-		failed:  desc("pool_failed_attempts_total", "Failed attempts after which this server has postponed a job."),
-		buried:  desc("pool_buried_total", "Jobs that have become dead at this server."),
-		dead:    desc("pool_dead_jobs", "Dead jobs in the store, which a cluster shares."),
-	}
+	c := poolCollector{server: s}
+	c.workers = c.add("pool_workers", "Workers of pools that are connected to this server.")
+	c.jobs = c.add("pool_jobs", "Jobs of the pools that have had workers at this server, by state.", "state")
+	c.oldest = c.add("pool_oldest_running_seconds", "For how long a worker at this server has had its job, at most.")
+	c.failed = c.add("pool_failed_attempts_total", "Failed attempts after which this server has postponed a job.")
+	c.buried = c.add("pool_buried_total", "Jobs that have become dead at this server.")
+	c.dead = c.add("pool_dead_jobs", "Dead jobs in the store, which a cluster shares.")
+	return c
 }
 
 type poolCollector struct {
+	descriptions
 	server                                      *relay.Server
 	workers, jobs, oldest, failed, buried, dead *prometheus.Desc
-}
-
-func (c poolCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.workers, c.jobs, c.oldest, c.failed, c.buried, c.dead} {
-		ch <- d
-	}
 }
 
 func (c poolCollector) Collect(ch chan<- prometheus.Metric) {
