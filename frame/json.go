@@ -3,6 +3,7 @@ package frame
 import (
 	"encoding/base64"
 	"strconv"
+	"strings"
 	"unicode"
 )
 
@@ -17,15 +18,7 @@ const MaxName = 128
 // IsName reports whether s may name an address of the json dialect, a room or a game (spec json.md,
 // "Limits"): 1 to most bytes without control characters. It does not check that s is UTF-8.
 func IsName(s string, most int) bool {
-	if len(s) == 0 || len(s) > most {
-		return false
-	}
-	for _, r := range s {
-		if unicode.IsControl(r) {
-			return false
-		}
-	}
-	return true
+	return len(s) > 0 && len(s) <= most && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
 // AppendText appends text, which must be UTF-8, as a JSON string. It escapes only the characters that

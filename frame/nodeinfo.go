@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math"
 	"unicode/utf8"
+
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // A NodeInfoSubtype is the first byte of a NODE_INFO payload.
@@ -124,7 +126,7 @@ func DecodeNodeInfo(b []byte) (NodeInfo, error) {
 	case NodeInfoResponseServers:
 		n.Servers, err = decodeServers(b)
 	case NodeInfoAddServer:
-		address, rest, ok := cutAddress(b)
+		address, rest, ok := fields.CutText(b)
 		if !ok || len(rest) != 0 {
 			err = errAddress
 		}
@@ -167,7 +169,7 @@ func decodeServers(b []byte) ([]ServerInfo, error) {
 			return nil, errServers
 		}
 		var ok bool
-		if _, rest, ok = cutAddress(rest[32:]); !ok {
+		if _, rest, ok = fields.CutText(rest[32:]); !ok {
 			return nil, errServers
 		}
 	}
@@ -178,17 +180,8 @@ func decodeServers(b []byte) ([]ServerInfo, error) {
 	for i := range servers {
 		servers[i].Key = [32]byte(entries)
 		var address []byte
-		address, entries, _ = cutAddress(entries[32:])
+		address, entries, _ = fields.CutText(entries[32:])
 		servers[i].Address = string(address)
 	}
 	return servers, nil
-}
-
-// cutAddress takes a length byte and an address off b.
-func cutAddress(b []byte) (address, rest []byte, ok bool) {
-	if len(b) == 0 || len(b)-1 < int(b[0]) {
-		return nil, nil, false
-	}
-	address, rest = b[1:1+int(b[0])], b[1+int(b[0]):]
-	return address, rest, utf8.Valid(address)
 }

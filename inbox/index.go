@@ -2,7 +2,9 @@ package inbox
 
 import (
 	"iter"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -281,11 +283,7 @@ func (x *Index[V]) All() iter.Seq[*Record[V]] {
 
 // Addressees returns all recipients that have records.
 func (x *Index[V]) Addressees() []Address {
-	all := make([]Address, 0, len(x.boxes.m))
-	for to := range x.boxes.m {
-		all = append(all, to)
-	}
-	return all
+	return slices.AppendSeq(make([]Address, 0, len(x.boxes.m)), maps.Keys(x.boxes.m))
 }
 
 // Of yields a recipient's records, in order of their numbers.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,12 +45,7 @@ const roomPause = 100 * time.Millisecond
 
 // scarce says whether an error may pass by itself.
 func scarce(err error) bool {
-	for _, e := range scarcityErrors {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(scarcityErrors, func(e error) bool { return errors.Is(err, e) })
 }
 
 func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }

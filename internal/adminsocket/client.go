@@ -18,6 +18,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
@@ -252,5 +253,5 @@ func (c Client) dial(ctx context.Context) (net.Conn, error) {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		remedy = "the relay that created it is no longer running; start it again"
 	}
-	return nil, fmt.Errorf("cannot connect to the admin socket %s: %w; %s", c.Socket, systemError(err), remedy)
+	return nil, fmt.Errorf("cannot connect to the admin socket %s: %w; %s", c.Socket, files.WithoutPath(err), remedy)
 }

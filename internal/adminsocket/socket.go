@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sotto-relay/sotto/internal/files"
 	"github.com/sotto-relay/sotto/relay/admin"
 )
 
@@ -134,7 +135,8 @@ func removeStale(path string) error {
 		err = os.Remove(path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("cannot replace the admin socket %s: %w; remove it, or choose another path", path, systemError(err))
+		return fmt.Errorf("cannot replace the admin socket %s: %w; remove it, or choose another path",
+			path, files.WithoutPath(err))
 	}
 	return nil
 }
@@ -144,12 +146,4 @@ func creationError(path string, err error) error {
 		return fmt.Errorf("cannot create the admin socket %s: the directory %s does not exist; create it first", path, filepath.Dir(path))
 	}
 	return fmt.Errorf("cannot create the admin socket %s: %w", path, err)
-}
-
-// systemError returns the cause of err without the operation and the path, which the caller names.
-func systemError(err error) error {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		return errno
-	}
-	return err
 }

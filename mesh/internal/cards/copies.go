@@ -9,12 +9,10 @@ import (
 	"github.com/sotto-relay/sotto/inbox"
 	"github.com/sotto-relay/sotto/internal/ttlcache"
 	"github.com/sotto-relay/sotto/mesh/internal/linkframe"
+	"github.com/sotto-relay/sotto/mesh/internal/locate"
 )
 
-const (
-	maxCopies    = 20_000 // about 35 MB
-	savedPerCall = 100    // each write is synced, and other relays can cause many
-)
+const maxCopies = 20_000 // about 35 MB
 
 // Bucket is the bucket of the state store that holds the copies:
 //
@@ -26,12 +24,12 @@ const Bucket = "mesh-cards-v1"
 // ago goes.
 type Copies struct {
 	cards   *ttlcache.Cache[crypto.PublicKey, Verified] // they do not expire there, or they would stay in the store
-	unsaved map[crypto.PublicKey]struct{}
+	unsaved locate.Unsaved
 }
 
 // NewCopies returns an empty table.
 func NewCopies() *Copies {
-	return &Copies{ttlcache.New[crypto.PublicKey, Verified](maxCopies), make(map[crypto.PublicKey]struct{})}
+	return &Copies{ttlcache.New[crypto.PublicKey, Verified](maxCopies), make(locate.Unsaved)}
 }
 
 // use returns the copy of a client's card, which is empty if there is none.
@@ -85,18 +83,12 @@ func (c *Copies) MarkUnsaved(client crypto.PublicKey) { c.unsaved[client] = stru
 // TakeUnsaved returns some of the changes that have to be written to the state store. A nil value means that its key is to
 // be deleted.
 func (c *Copies) TakeUnsaved() map[crypto.PublicKey][]byte {
-	changes := make(map[crypto.PublicKey][]byte)
-	for client := range c.unsaved {
-		if len(changes) == savedPerCall {
-			break
-		}
-		delete(c.unsaved, client)
-		changes[client] = nil
+	return c.unsaved.Take(func(client crypto.PublicKey) []byte {
 		if v, found := c.cards.Get(client, time.Time{}); found {
-			changes[client] = v.encode()
+			return v.encode()
 		}
-	}
-	return changes
+		return nil
+	})
 }
 
 // Load fills the table from the state store. Expired and damaged copies are deleted, since their relays have the originals.

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sotto-relay/sotto/frame"
+	"github.com/sotto-relay/sotto/internal/wire/fields"
 )
 
 // Payloads of the frames between relays (spec mesh.md, "Frames"). r is a relay.
@@ -127,7 +128,7 @@ func DecodeAt(b []byte) (At, error) {
 			return At{}, errAt
 		}
 		copy(p.Attachment[:], rest)
-		address, more, ok := cutAddress(rest[len(p.Attachment):])
+		address, more, ok := fields.CutText(rest[len(p.Attachment):])
 		if !ok {
 			return At{}, errAt
 		}
@@ -138,15 +139,6 @@ func DecodeAt(b []byte) (At, error) {
 		return At{}, errAt
 	}
 	return a, nil
-}
-
-// cutAddress takes a length byte and an address off b.
-func cutAddress(b []byte) (address, rest []byte, ok bool) {
-	if len(b) == 0 || len(b)-1 < int(b[0]) {
-		return nil, nil, false
-	}
-	end := 1 + int(b[0])
-	return b[1:end], b[end:], utf8.Valid(b[1:end])
 }
 
 // A Fetch is the payload of FETCH: the wish for a client's mail.

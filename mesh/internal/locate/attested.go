@@ -17,6 +17,22 @@ const (
 	savedPerCall   = 100 // each write is synced, and other relays can cause many
 )
 
+// Unsaved is a set of clients whose entries in the state store are out of date.
+type Unsaved map[crypto.PublicKey]struct{}
+
+// Take removes some clients from the set, and returns them with their current values.
+func (u Unsaved) Take(valueOf func(client crypto.PublicKey) []byte) map[crypto.PublicKey][]byte {
+	changes := make(map[crypto.PublicKey][]byte)
+	for client := range u {
+		if len(changes) == savedPerCall {
+			break
+		}
+		delete(u, client)
+		changes[client] = valueOf(client)
+	}
+	return changes
+}
+
 // Attested is the set of clients for which a valid attachment has been seen, grouped by the relay
 // that showed it, which may be this one. When the set is full, the oldest client of the largest
 // group is evicted, so a relay that invents clients displaces only its own.
@@ -25,7 +41,7 @@ type Attested struct {
 	// shownBy maps each client to the relay that showed its attachment.
 	shownBy map[crypto.PublicKey]crypto.PublicKey
 	groups  map[crypto.PublicKey]*ttlcache.Cache[crypto.PublicKey, struct{}] // groups holds the clients of each relay.
-	unsaved map[crypto.PublicKey]struct{}
+	unsaved Unsaved
 }
 
 // NewAttested returns an empty set.
@@ -34,7 +50,7 @@ func NewAttested(capacity int) *Attested {
 		capacity: capacity,
 		shownBy:  make(map[crypto.PublicKey]crypto.PublicKey),
 		groups:   make(map[crypto.PublicKey]*ttlcache.Cache[crypto.PublicKey, struct{}]),
-		unsaved:  make(map[crypto.PublicKey]struct{}),
+		unsaved:  make(Unsaved),
 	}
 }
 
@@ -106,18 +122,12 @@ func (a *Attested) MarkUnsaved(client crypto.PublicKey) {
 // TakeUnsaved returns some of the changes that have to be written to the state store. A nil value
 // means that its key is to be deleted.
 func (a *Attested) TakeUnsaved() map[crypto.PublicKey][]byte {
-	changes := make(map[crypto.PublicKey][]byte)
-	for client := range a.unsaved {
-		if len(changes) == savedPerCall {
-			break
-		}
-		delete(a.unsaved, client)
-		changes[client] = nil
+	return a.unsaved.Take(func(client crypto.PublicKey) []byte {
 		if relayKey, ok := a.shownBy[client]; ok {
-			changes[client] = relayKey[:]
+			return relayKey[:]
 		}
-	}
-	return changes
+		return nil
+	})
 }
 
 // Load fills the set from the state store, skipping damaged items.

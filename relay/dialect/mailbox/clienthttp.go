@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -183,9 +184,7 @@ func (c *Client) request(ctx context.Context, method, path string, q url.Values,
 		stamp := c.stamp()
 		signed := url.Values{"pubkey": {id.String()}, "timestamp": {stamp}}
 		signed.Set("signature", fmt.Sprintf("%x", id.Sign([]byte(id.String()+":"+stamp))))
-		for name, values := range q {
-			signed[name] = values
-		}
+		maps.Copy(signed, q)
 		q = signed
 	}
 	if c.options.Legacy {

@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -216,10 +218,7 @@ func (in *inbound) ack(ctx context.Context) error {
 	if len(in.done) == 0 {
 		return nil
 	}
-	ids := make([]string, 0, len(in.done))
-	for id := range in.done {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(in.done))
 	if err := in.c.Ack(ctx, ids...); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@
 package admit
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -100,9 +101,5 @@ func (c *Controller) Block(prefix netip.Prefix, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.blocked[prefix] = now.Add(d)
-	for prefix, until := range c.blocked {
-		if !now.Before(until) {
-			delete(c.blocked, prefix)
-		}
-	}
+	maps.DeleteFunc(c.blocked, func(_ netip.Prefix, until time.Time) bool { return !now.Before(until) })
 }

@@ -1,12 +1,14 @@
 package admit
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
 
-	"github.com/sotto-relay/sotto/relay/msg"
 	"golang.org/x/time/rate"
+
+	"github.com/sotto-relay/sotto/relay/msg"
 )
 
 // Rates holds the token buckets of a connection. A nil bucket is unlimited.
@@ -64,11 +66,7 @@ func (c *RateCache) Save(source netip.Prefix, a msg.Address, r Rates) {
 	defer c.mu.Unlock()
 	if now := time.Now(); now.Sub(c.swept) > time.Second {
 		c.swept = now
-		for key, old := range c.rates {
-			if old.refilled() {
-				delete(c.rates, key)
-			}
-		}
+		maps.DeleteFunc(c.rates, func(_ rateKey, old Rates) bool { return old.refilled() })
 	}
 	if c.rates == nil {
 		c.rates = make(map[rateKey]Rates)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/sotto-relay/sotto/internal/files"
 )
 
 // Some of the reasons for which an entry is left out.
@@ -128,14 +130,7 @@ func unreadable(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrVanished
 	}
-	return fmt.Errorf("it cannot be read: %w", withoutPath(err))
-}
-
-func withoutPath(err error) error {
-	if errno, ok := errors.AsType[syscall.Errno](err); ok {
-		return errno
-	}
-	return err
+	return fmt.Errorf("it cannot be read: %w", files.WithoutPath(err))
 }
 
 // holes returns how many bytes of a file are in pages that hold no data.

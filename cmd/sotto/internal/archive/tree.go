@@ -81,7 +81,7 @@ func (t *Tree) Add(e *Entry) (err error) {
 	case Link:
 		n.name, err = createUnderAnyName(offered, func(name string) error { return parent.root.Symlink(filepath.FromSlash(e.Target), name) })
 		if err != nil && !files.IsDiskFull(err) {
-			return t.LeftOut(e.Path, fmt.Errorf("the receiver cannot create this link: %w", withoutPath(err)))
+			return t.LeftOut(e.Path, fmt.Errorf("the receiver cannot create this link: %w", files.WithoutPath(err)))
 		}
 		if runtime.GOOS == "windows" {
 			t.links = append(t.links, n)

@@ -15,6 +15,7 @@ import (
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/frame"
 	"github.com/sotto-relay/sotto/internal/brepclient"
+	"github.com/sotto-relay/sotto/internal/chans"
 	"github.com/sotto-relay/sotto/transport"
 )
 
@@ -203,10 +204,7 @@ func (p *pair) receive(n *counts) {
 		due := time.Duration(binary.BigEndian.Uint64(f.Payload[sealedHead:]))
 		p.took.add(time.Since(p.begin) - due)
 		n.received.Add(1)
-		select {
-		case <-p.slots:
-		default:
-		}
+		chans.Poll(p.slots) // This frees a slot, if one is taken.
 	}
 }
 
