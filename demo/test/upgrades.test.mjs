@@ -213,14 +213,17 @@ for (const release of releasesFrom('0536fc56')) {
       await ann.page.reload();
       await ann.sees('queued', 'not sent');
 
-      await old.upgrade();
-      await openAt(owner, `${group}/members`);
+      // Ann returns before the upgrade, because a page that found her removed would mark the edit as refused anew.
       await owner.click('Add Ann');
-      await openAt(ann, group);
       await ann.say('back');
-      await owner.go(group);
-      await owner.sees('back');
-      assert.deepEqual(await said(owner), ['posted', 'back']);
+      await ann.sees('back', /\d:\d\d/);
+
+      await old.upgrade();
+      await openAt(ann, group);
+      await ann.say('upgraded');
+      await openAt(owner, group);
+      await owner.sees('upgraded');
+      assert.deepEqual(await said(owner), ['posted', 'back', 'upgraded']);
       await ann.click('Send again');
       await owner.sees('queued');
 
