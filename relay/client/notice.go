@@ -163,7 +163,7 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 	}
 	w.post(func(ctx context.Context) {
 		if !w.published {
-			_ = w.cards.Publish(ctx) // A failure does no harm, since the notice carries the card too.
+			w.publishCard(ctx)
 			w.published = true
 		}
 		if card, _ := w.keys.Current(); card != nil {
@@ -173,6 +173,19 @@ func (w *noticeWorker) unreadable(a *inbound.Arrival) {
 			a.Discard()
 		}
 	})
+}
+
+// cardBackoff is short, because the other notices wait meanwhile.
+var cardBackoff = retry.Backoff{Min: time.Second, Max: 30 * time.Second, Jitter: retry.HalfJitter}
+
+// publishCard waits until the relay has our card or has refused it for good. Before that, the relay would drop a letter that is
+// resealed to the card as a duplicate of the unreadable one, and still confirm it.
+func (w *noticeWorker) publishCard(ctx context.Context) {
+	for failures := 0; isTemporary(w.cards.Publish(ctx)); failures++ {
+		if !retry.Sleep(ctx, cardBackoff.Delay(failures)) {
+			return
+		}
+	}
 }
 
 // discard deletes a letter at the relay, and closes done then. It first waits until the relay has the notice for the letter's

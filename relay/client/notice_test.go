@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/sotto-relay/sotto/crypto"
 	"github.com/sotto-relay/sotto/inbox"
+	"github.com/sotto-relay/sotto/internal/brepstore"
 	"github.com/sotto-relay/sotto/internal/testenv"
 	"github.com/sotto-relay/sotto/relay"
 	"github.com/sotto-relay/sotto/relay/client/internal/e2ee"
@@ -91,6 +94,36 @@ func TestResealAfterLostKeys(t *testing.T) {
 			})
 		})
 	}
+}
+
+// failingCards is a relay's State that cannot store cards while isFailing is set.
+type failingCards struct {
+	inbox.State
+	isFailing *atomic.Bool
+}
+
+func (s failingCards) Put(ctx context.Context, bucket, key string, value []byte) error {
+	if bucket == brepstore.CardsBucket && s.isFailing.Load() {
+		return errors.New("the disk has failed")
+	}
+	return s.State.Put(ctx, bucket, key, value)
+}
+
+func TestResealWaitsUntilTheRelayHasTheNewCard(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		var isFailing atomic.Bool
+		r.restartOnState(failingCards{inbox.NewMemoryState(nil), &isFailing})
+		bob := testenv.NumberedIdentity(2)
+		r.visit(bob, emptyStore)
+		send(t, r.client(testenv.NumberedIdentity(1), nil), bob, "sealed to the lost card")
+
+		isFailing.Store(true)
+		b := r.client(bob, emptyStore)
+		time.Sleep(time.Minute)
+		isFailing.Store(false)
+		time.Sleep(time.Minute)
+		require.Equal(t, "sealed to the lost card", next(t, b).Text())
+	})
 }
 
 func TestUnreadableWaitsForItsKey(t *testing.T) {

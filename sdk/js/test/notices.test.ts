@@ -107,6 +107,29 @@ test('a secondary client that the relay has not confirmed leaves letters alone',
   assert.deepEqual(letters, []);
 });
 
+test('the sender hears of an unreadable letter only when the relay has the card for resealing', async (t) => {
+  let isFailing = true;
+  const { relay, client } = await withFakeRelay(t, {
+    onFrame: (f, conn) => {
+      if (!isFailing || requestIn(f).t !== 'put_card') return false;
+      conn.respond(f, { ok: false, code: 'internal' });
+      return true;
+    },
+  });
+  const told = collect(client, 'unreadable');
+  collect(client, 'error');
+  await client.connect();
+  const [conn, bob] = [await relay.conn(), await Identity.generate()];
+  const letter = await sealed(bob, client.key, text);
+  letter.payload[33]! ^= 1; // This is in the id of the key.
+  letter.signature = await bob.sign(frameToSign(Type.sealed, letter.id, letter.payload));
+  conn.send(Type.sealed, letter);
+  await until(() => told.length > 0);
+  isFailing = false;
+  await conn.frame(Type.sealed);
+  assert.ok(relay.cards.has(client.key));
+});
+
 test('the card is published with stored_files', async (t) => {
   const { relay, client } = await withFakeRelay(t);
   await client.connect();

@@ -80,6 +80,8 @@ export class Keyring {
   private hasTended = false; // as the primary client
   private setAnswered!: () => void;
   private answered = new Promise<void>((resolve) => (this.setAnswered = resolve)); // by the relay, about the card
+  /** This resolves when the attempts to publish the card have ended, with false if the last of them has failed temporarily. */
+  private isSettled = Promise.resolve(true);
   private sharing: Promise<void> = Promise.resolve(); // the latest call of shareFormer
   private working: Promise<void> | undefined; // in turn
   private outage: Backoff | undefined; // of the storage; letters share it, so that their waits do not add up
@@ -176,9 +178,13 @@ export class Keyring {
     this.onError(new SottoError('timeout', message));
   }
 
-  /** Returns the current card, once the relay has answered about it. */
+  /**
+   * Returns the current card, once the relay has it or has refused it for good. Before that, the relay would drop a letter that is
+   * resealed to the card as a duplicate. It rejects if the attempts to publish the card have been given up.
+   */
   async announced(): Promise<Card> {
     await this.answered;
+    if (!(await this.isSettled)) throw new SottoError('timeout', 'the relay has not yet stored the card');
     return this.current;
   }
 
@@ -203,9 +209,19 @@ export class Keyring {
       await this.erase();
     } catch (err) {
       if (backoff === undefined || !mayPass(asError(err))) this.report(err);
-      backoff ??= this.requests.patience.backoff();
-      if (mayPass(asError(err))) void backoff.pause().then(() => (backoff!.isOver ? undefined : this.tendAndPut(backoff)));
+      if (mayPass(asError(err))) {
+        this.isSettled = this.putLater(backoff ?? this.requests.patience.backoff());
+        return;
+      }
     }
+    this.isSettled = Promise.resolve(true);
+  }
+
+  private async putLater(backoff: Backoff): Promise<boolean> {
+    await backoff.pause();
+    if (backoff.isOver) return false;
+    await this.tendAndPut(backoff);
+    return this.isSettled;
   }
 
   private report(err: unknown): void {
