@@ -15,7 +15,8 @@ import (
 type transmission struct {
 	conn           *tap
 	sent, answered moment
-	refused        bool
+	refused        bool // refused is set if the first receipt after the transmission was a refusal.
+	stored         bool // stored is set if any later receipt has accepted the letter.
 }
 
 // A tap records the transmissions on a client's connection, and their first receipts.
@@ -81,12 +82,15 @@ func (c *tap) answer(r *frame.Receipt) {
 			t.answered = h.now()
 			t.refused = r.Status == frame.ReceiptRefused
 		}
+		if t.conn == c && r.Status != frame.ReceiptRefused { // The first receipt may have answered another copy.
+			t.stored = true
+		}
 	}
 }
 
 // wasStored requires mu.
 func (h *history) wasStored(j *job) bool {
-	return slices.ContainsFunc(h.transmissions[j.id], func(t *transmission) bool { return t.answered.number > 0 && !t.refused })
+	return slices.ContainsFunc(h.transmissions[j.id], func(t *transmission) bool { return t.stored })
 }
 
 // wasOnItsWay reports whether a later job was sent with success before the client could know that the relay had refused j.
