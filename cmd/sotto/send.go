@@ -29,7 +29,7 @@ func sendCommand() *cli.Command {
 			"The result is 'handed' if the relay passes a message on without storing it. send warns\n" +
 			"if the relay has never seen the recipient, or stores only in memory.\n\n" +
 			"A file too large for one message (4 MiB) is sent in parts. If it exceeds the relay's\n" +
-			"quota, the recipient must be online. Repeat the command to resume an interrupted\n" +
+			"quota, the recipient must be online. Send such a file again to resume an interrupted\n" +
 			"transfer. With --state, a message that gets no receipt in time is kept, and resent by\n" +
 			"the next command that uses this identity. A new recipient's encryption keys come\n" +
 			"from the relay, so the first message to a recipient cannot be queued offline.\n\n" +

@@ -76,7 +76,11 @@ func TestSendThatMeetsAnotherReleaseNamesTheKeptMessage(t *testing.T) {
 	file, key := person(t)
 	args := []string{"send", key, "--state", "-m", "hi", "--relay", url}
 	got := startDialing(t.Context(), t, dial, strings.NewReader(""), nil, args...).exits(cli.ExitFailed)
-	assert.Contains(t, got.errOut, "upgrade the relay; the message may be kept in")
+	assert.Regexp(t, "upgrade the relay; .*the message is kept in", got.errOut)
+
+	args[4] = "never queued"
+	got = startDialing(t.Context(), t, dial, strings.NewReader(""), nil, args...).exits(cli.ExitFailed)
+	assert.NotContains(t, got.errOut, "kept")
 
 	next := start(t, "send", key, "-m", "later", "--relay", url).exits(0)
 	assert.Contains(t, next.errOut, "an earlier message")

@@ -149,7 +149,8 @@ const maxPayload = store.MaxPayload
 // If ctx is done first, Send returns ctx.Err(), and the message is not sent again. If the message was waiting for
 // room, the error wraps both ctx.Err() and the relay's refusal. After this or any other error that occurs once the
 // message is queued, it may or may not have arrived, so sending the same content again can create a duplicate. If the
-// Client ends, Send returns the reason; with a Store, the message remains there and the next Client sends it.
+// Client ends, Send returns the reason. With a Store, a queued message remains there and the next Client sends it. A Receipt
+// with an ID, beside that error, shows that the message was queued.
 //
 // While the Client is connected to a durable relay, a Send that waits for Stored usually does not write its letter to the
 // Store. It writes the letter only if the receipt takes more than 100 ms, if the connection ends, or if a later letter to

@@ -97,7 +97,8 @@ func (e *KeptError) Error() string {
 var ErrHeldUp = errors.New("nothing was sent, because an earlier message to this recipient is still waiting for room")
 
 // SendOrKeep calls send. If there is a state directory and ctx ends first, it closes the client
-// instead of cancelling the message, so that the message is kept, and returns a KeptError. Calls may overlap.
+// instead of cancelling the message, so that the message is kept, and returns a KeptError. It also returns one if the
+// relay ends the client while the message is queued. Calls may overlap.
 func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(context.Context) (client.Receipt, error)) (client.Receipt, error) {
 	if a.StateDir == "" {
 		return send(ctx)
@@ -105,6 +106,9 @@ func (a *Account) SendOrKeep(ctx context.Context, c *client.Client, send func(co
 	start := time.Now()
 	defer context.AfterFunc(ctx, func() { a.closeKeeping(c) })()
 	r, err := send(context.WithoutCancel(ctx))
+	if err != nil && r.ID != [16]byte{} && !errors.Is(err, client.ErrClosed) { // The relay has ended the client.
+		return r, fmt.Errorf("%v; %w", a.Explain(ctx, err), &KeptError{Dir: a.StateDir})
+	}
 	if !errors.Is(err, client.ErrClosed) || ctx.Err() == nil {
 		return r, err
 	}

@@ -212,9 +212,6 @@ func (s *sender) conclude(ctx context.Context, c *client.Client, it item, receip
 			"so it is probably not linked with %s; leave out --relay and SOTTO_RELAY to send there directly", s.Address, s.Pairing.URL())
 	case errors.As(err, new(*account.KeptError)), errors.Is(err, account.ErrHeldUp):
 		return err
-	case s.StateDir != "" && errors.Is(err, c.Err()) && !errors.Is(err, client.ErrClosed): // The relay has ended the client.
-		return fmt.Errorf("%s: %w; the message may be kept in %s, and the next command with this identity then resends it and says so",
-			it.name, s.Explain(ctx, err), s.StateDir)
 	case s.Until > client.Handed && account.TimedOut(ctx):
 		return fmt.Errorf("%s was not %v within --timeout; it may still arrive, so check with the recipient or raise --timeout", it.name, s.Until)
 	}

@@ -136,7 +136,8 @@ func (w *waiter) sleep(blocked *obstacle, inHandler bool) error {
 	return nil
 }
 
-// Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message.
+// Await waits for the result of an enqueued message. If ctx is done first, it withdraws the message. If the
+// Outbox is closed first, the error comes with a Receipt, which shows that the journal may have the message.
 func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
 	err := o.awaitReceipt(ctx, m)
 	if err == nil {
@@ -150,11 +151,15 @@ func (o *Outbox) Await(ctx context.Context, m *Message) (Receipt, error) {
 		o.update(func() { o.withdraw(m.Frame.ID, err) })
 		<-m.settled
 	}
-	if m.err != nil {
-		o.awaitErasure(ctx, m)
-		return Receipt{}, o.awaitWriteIfClosed(ctx, m, m.err)
+	if m.err == nil {
+		return Receipt{m.Frame.ID, m.status}, nil
 	}
-	return Receipt{m.Frame.ID, m.status}, nil
+	o.awaitErasure(ctx, m)
+	err = o.awaitWriteIfClosed(ctx, m, m.err)
+	if err == context.Cause(o.life) {
+		return Receipt{m.Frame.ID, Queued}, err
+	}
+	return Receipt{}, err
 }
 
 // withdraw fails a message whose caller has stopped waiting, unless the message already has its result. If the relay
